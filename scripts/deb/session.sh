@@ -4,7 +4,7 @@ refused() { # refused COMMAND...
     if "$@"; then exit 1; fi
 }
 leads() {
-    timeout 20 sh -c 'until kraftd status --timeout 1000 >/status 2>&1; do sleep 0.1; done' || {
+    timeout 20 sh -c 'until kraftd status --timeout 1s >/status 2>&1; do sleep 0.1; done' || {
         cat /status
         journalctl --no-pager -u kraftd
         exit 1

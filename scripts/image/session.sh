@@ -103,7 +103,7 @@ stop() {
 
 # reports NUMBER PATTERN: `kraftd status` in a container finds a leader, and prints this.
 reports() {
-    inside "$1" kraftd status --timeout 1000 >report && cat report && grep -q "$2" report
+    inside "$1" kraftd status --timeout 1s >report && cat report && grep -q "$2" report
 }
 
 # example NUMBER VARIABLE...: starts a container with the variables that a controller has in Kafka's compose example of

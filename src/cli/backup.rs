@@ -7,7 +7,6 @@ use kraftd::{
     console::{complain, say},
     failure::{Outcome, fail},
     inspect::{self, Start},
-    log::meta_properties,
     protocol::ErrorCode,
     words::counted,
 };
@@ -100,10 +99,5 @@ fn cluster_id(
         Err(error) if untold.contains(&error.code) => {}
         told => return Ok(Some(told?)),
     }
-    let node = cluster.node.as_ref();
-    let stored = node.and_then(|(_, it)| meta_properties::read(&it.metadata_log_dir).ok()?);
-    Ok(match stored {
-        Some(it) if leader.is_in_cluster(&it.cluster_id)? => Some(it.cluster_id),
-        Some(_) | None => None,
-    })
+    Ok(cluster.target.cluster_id.clone())
 }

@@ -26,18 +26,14 @@ pub fn with_unit(text: &str) -> Parsed {
 
 /// A bare number means seconds.
 pub fn or_seconds(text: &str) -> Parsed {
-    or_bare(text, "s")
+    with_unit(text).or_else(|_| with_unit(&format!("{text}s")))
 }
 
-/// A bare number means milliseconds. A socket takes no timeout of zero.
-pub fn or_milliseconds(text: &str) -> Parsed {
-    Some(or_bare(text, "ms")?)
+/// Like [`with_unit`], for a socket, which takes no timeout of zero.
+pub fn above_zero(text: &str) -> Parsed {
+    Some(with_unit(text)?)
         .filter(|it| !it.is_zero())
         .ok_or("expected more than 0")
-}
-
-fn or_bare(text: &str, unit: &str) -> Parsed {
-    with_unit(text).or_else(|_| with_unit(&format!("{text}{unit}")))
 }
 
 #[cfg(test)]
@@ -45,14 +41,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_unit_always_counts_and_a_bare_number_has_that_of_its_option() {
+    fn a_unit_always_counts_and_a_bare_number_is_refused_or_means_seconds() {
         let ms = |text| {
-            [with_unit, or_seconds, or_milliseconds]
+            [with_unit, or_seconds, above_zero]
                 .map(|parse| parse(text).ok().map(|it| it.as_millis()))
         };
         assert_eq!(ms("1.5m"), [Some(90_000); 3]);
-        assert_eq!(ms("30"), [None, Some(30_000), Some(30)]);
-        assert_eq!(ms("0"), [None, Some(0), None]);
+        assert_eq!(ms("30"), [None, Some(30_000), None]);
+        assert_eq!(ms("0s"), [Some(0), Some(0), None]);
         assert_eq!(["", "-1", "-1s", "5x", "NaN"].map(ms), [[None; 3]; 5]);
         assert_eq!(or_seconds(&u64::MAX.to_string()), Ok(MAX));
     }

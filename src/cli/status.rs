@@ -53,9 +53,8 @@ pub struct Arguments {
     /// between the steps of a rolling restart.
     #[arg(long)]
     wait: bool,
-    /// How long to wait for voters that do not respond: 2s by default. With --wait: when to give up, and exit with 1. A
-    /// bare number means milliseconds.
-    #[arg(long, value_name = "TIME", value_parser = duration::or_milliseconds)]
+    /// How long to wait for voters that do not respond: 2s by default. With --wait: when to give up, and exit with 1.
+    #[arg(long, value_name = "TIME", value_parser = duration::above_zero)]
     timeout: Option<Duration>,
     #[command(flatten)]
     target: target::Arguments,
@@ -151,7 +150,7 @@ fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
         .timeout
         .filter(|_| !arguments.wait)
         .unwrap_or(RESPONSE_TIMEOUT);
-    let cluster = arguments.target.cluster_with("status", timeout)?;
+    let cluster = arguments.target.any_cluster("status", timeout)?;
     let (mut report, missing) = match arguments.wait {
         true => wait(&cluster, arguments.timeout)?,
         false => (ask(&cluster, timeout)?, None),

@@ -106,6 +106,9 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     );
     arguments.files.extend(generated);
     let processes = running_servers::all();
+    processes
+        .iter()
+        .for_each(|it| arguments.report_unidentified(it));
     let servers = processes.iter().filter(|process| {
         let server = process.server.as_ref();
         // `is_ours` comes second because it may read the server's file, which may be on a disk that hangs.
@@ -247,9 +250,25 @@ impl Arguments {
     }
 
     fn names_file_of(&self, server: &Server) -> bool {
-        self.files
+        self.files.iter().any(|it| runs_from(server, it.as_ref()))
+    }
+
+    /// Names a server whose file has the name of a wanted one, but lies in an unknown directory.
+    fn report_unidentified(&self, process: &Process) {
+        let mut wanted = self
+            .files
             .iter()
-            .any(|it| is_same_file(it.as_ref(), &server.file))
+            .map(Path::new)
+            .chain(self.of_file.as_deref());
+        if let Some(server) = process.server.as_ref().filter(|it| it.file.is_relative())
+            && wanted.any(|it| it.file_name() == server.file.file_name())
+        {
+            complain!(
+                "{} was not stopped: its file has a relative name, and you may not see its working directory. If you mean \
+                 that node, run this command as its user",
+                process.describe()
+            );
+        }
     }
 
     /// Returns the servers that the arguments select.
@@ -288,7 +307,7 @@ impl Arguments {
             || self
                 .of_file
                 .as_ref()
-                .is_some_and(|it| !is_same_file(it, &server.file))
+                .is_some_and(|it| !runs_from(server, it))
             || self
                 .of_directory
                 .as_ref()
@@ -335,9 +354,10 @@ fn node_of(server: &Server) -> Option<RunningNode> {
     node.ok()
 }
 
-fn is_same_file(one: &Path, other: &Path) -> bool {
+/// A relative name proves nothing: it is relative to a directory that this user may not see.
+fn runs_from(server: &Server, file: &Path) -> bool {
     let real = |path: &Path| fs::canonicalize(path).ok();
-    real(one).is_some_and(|one| real(other) == Some(one))
+    server.file.is_absolute() && real(file).is_some_and(|file| real(&server.file) == Some(file))
 }
 
 /// Returns the signal that the variable `SIGNAL` names, or SIGTERM if it is not set.

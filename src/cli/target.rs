@@ -12,7 +12,8 @@ use kraftd::{
     config::{ClientSecurity, Identity, WarningKind},
     console::complain,
     failure::{Failure, Outcome, fail},
-    inspect::{ReadError, Replica, Start, options_of},
+    inspect::{ReadError, Replica, Start, cluster_id_of, options_of},
+    machine::read_with_timeout,
     metadata::{self, ReplayHook},
     status::ADDRESS_VARIABLE,
 };
@@ -106,6 +107,7 @@ impl Remote {
         Ok(Target {
             servers: self.servers()?,
             connector,
+            cluster_id: None,
         })
     }
 }
@@ -117,7 +119,23 @@ impl Arguments {
         self.cluster_with(command, remote_log::TIMEOUT)
     }
 
+    /// If the node of the file is formatted, only controllers with its cluster id count.
     pub fn cluster_with(&self, command: &str, timeout: Duration) -> Outcome<Cluster> {
+        let mut cluster = self.any_cluster(command, timeout)?;
+        if let Some((_, node)) = cluster.node.clone() {
+            let dir = node.metadata_log_dir.display().to_string();
+            cluster.target.cluster_id = read_with_timeout(move || cluster_id_of(&node)).ok_or_else(|| {
+                format!(
+                    "cannot read the cluster id in {dir}: the disk does not respond. Name the controllers with \
+                     --bootstrap-controller HOST:PORT"
+                )
+            })?;
+        }
+        Ok(cluster)
+    }
+
+    /// Returns the controllers that the arguments name, whatever their cluster id is.
+    pub fn any_cluster(&self, command: &str, timeout: Duration) -> Outcome<Cluster> {
         let names_node = self.config.is_some() || !self.overrides.is_empty();
         if !names_node && !self.remote.servers()?.is_empty() {
             let target = self.remote.target(None, timeout)?;

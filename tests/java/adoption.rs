@@ -42,7 +42,7 @@ fn static_voters_of_kafka_3_9_are_adopted_and_given_back() {
     );
     site.hosts.ssh(
         HOSTS[0],
-        &format!("{KRAFTD} check {FILE} && {KRAFTD} status --timeout 5000 {FILE}"),
+        &format!("{KRAFTD} check {FILE} && {KRAFTD} status --timeout 5s {FILE}"),
     );
     site.cluster("adopt");
 

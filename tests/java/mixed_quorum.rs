@@ -203,7 +203,7 @@ fn replace_disk(cluster: &mut Cluster, release: &str, voters_in_log: bool) {
 fn wait_until_it_votes(node: &Node) {
     wait_for("a voter that votes", START_TIMEOUT, || {
         let mut command = kraftd("status");
-        command.args(["--json", "--timeout", "2000"]);
+        command.args(["--json", "--timeout", "2s"]);
         let output = command.arg(node.properties()).output_in_time();
         let printed = output.expect("kraftd runs").stdout;
         let status: serde_json::Value = serde_json::from_slice(&printed).unwrap_or_default();

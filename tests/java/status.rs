@@ -20,14 +20,14 @@ use super::{
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// `kraftd status --timeout 30` must take less time than this with two of three nodes down, including its start.
+/// `kraftd status --timeout 30ms` must take less time than this with two of three nodes down, including its start.
 /// Other work on the machine can only make it slower, so it is enough if one of many runs is fast enough.
 const LIMIT: Duration = Duration::from_millis(50);
 
 const OTHER_CLUSTER: &str = "MkU3OEVBNTcwNTJENDM2Qk";
 
 /// A timeout that is long enough on a busy machine, for tests that are not about time.
-pub const PATIENT: &[&str] = &["--timeout", "5000"];
+pub const PATIENT: &[&str] = &["--timeout", "5s"];
 
 /// Runs `kraftd status` with the properties file of this node.
 pub fn status(node: &Node, arguments: &[&str]) -> Output {
@@ -101,7 +101,7 @@ fn every_node_reports_the_leader_and_the_lag_of_all_voters() {
     // If the timeout is too short, `kraftd status` must not report a problem of a leader from which the others fetch.
     // (On a slow machine a few runs may.)
     let node = &cluster.controllers[leader.index];
-    let hasty = (0..10).map(|_| status(node, &["--timeout", "1"]));
+    let hasty = (0..10).map(|_| status(node, &["--timeout", "1ms"]));
     let alarmed: Vec<_> = hasty.filter(|shown| !shown.status.success()).collect();
     assert!(alarmed.len() < 5, "{}", text(&alarmed[0]));
     let socket = cluster.controllers[0].folder.join("data/status.sock");
@@ -137,7 +137,7 @@ fn two_unreachable_voters_are_reported_with_the_reason() {
     });
     let times = (0..20).map(|_| {
         let begun = Instant::now();
-        status(node, &["--timeout", "30"]);
+        status(node, &["--timeout", "30ms"]);
         begun.elapsed()
     });
     stopwatch::report("status", times.min().expect("a time"), LIMIT);

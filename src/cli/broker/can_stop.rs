@@ -1,7 +1,7 @@
 //! `kraftd broker can-stop`
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     io::{self, Write},
     thread,
     time::{Duration, Instant},
@@ -18,7 +18,7 @@ use kraftd::{
         configs::{MIN_INSYNC_REPLICAS, minimum::Source},
     },
     protocol::NodeId,
-    words::{brokers, counted, first_of, joined, listed},
+    words::{brokers, counted, joined, listed},
 };
 use serde_json::json;
 
@@ -51,7 +51,7 @@ pub struct Arguments {
     #[arg(long)]
     all_in_sync: bool,
     /// The minimum for topics that set none. If the metadata has a higher default, that one counts. Without either, the
-    /// node's file counts, or else 2 for topics with three or more replicas.
+    /// node's file counts. If the answer depends on a minimum that is unknown, the command fails.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min_insync_replicas: Option<u16>,
     /// Print one JSON object instead of text.
@@ -114,7 +114,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
     } else {
         output::print(|out| {
             write_verdict(out, state, &question)?;
-            write_assumptions(out, state, &question)
+            write_assumptions(out, &question)
         })?;
     }
     can_stop.then_some(()).ok_or(Failure::REPORTED)
@@ -166,6 +166,13 @@ fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io:
         .chain(found().filter(|it| !it.is_permanent));
     table.extend(permanent_first.take(MAX_ROWS).map(cells));
     output::write_first_rows(out, &table, count)?;
+    if found().any(|it| it.harm == Harm::UnknownMinIsr) {
+        return writeln!(
+            out,
+            "\nThe answer depends on {MIN_INSYNC_REPLICAS} in the files of the brokers, which controllers cannot read. Add \
+             --min-insync-replicas N with that value, or with 1 if the files have none."
+        );
+    }
     match found().filter(|it| it.is_permanent).count() {
         0 if !question.brokers_in_maintenance.is_empty() => writeln!(out),
         0 => writeln!(
@@ -187,11 +194,12 @@ fn harms<'a>(obstacles: impl Iterator<Item = AffectedPartition<'a>>) -> String {
     obstacles.for_each(|it| *counts.entry(it.harm).or_insert(0) += 1);
     let clause = |(harm, count): (Harm, usize)| {
         let harm = match harm {
-            Harm::Offline => "go offline",
-            Harm::UnderMinIsr => "fall below min.insync.replicas",
-            Harm::UnderReplicated => "still lack a replica on another broker",
+            Harm::Offline => "would go offline",
+            Harm::UnderMinIsr => "would fall below min.insync.replicas",
+            Harm::UnknownMinIsr => "may fall below min.insync.replicas",
+            Harm::UnderReplicated => "would still lack a replica on another broker",
         };
-        format!("{} would {harm}", counted(count, "partition"))
+        format!("{} {harm}", counted(count, "partition"))
     };
     Vec::from_iter(counts.into_iter().map(clause)).join(", and ")
 }
@@ -212,7 +220,7 @@ fn about_quorum(lost: &LostMajority) -> String {
     )
 }
 
-fn write_assumptions(out: &mut dyn Write, state: &State, question: &Question) -> io::Result<()> {
+fn write_assumptions(out: &mut dyn Write, question: &Question) -> io::Result<()> {
     if !question.brokers_in_maintenance.is_empty() {
         writeln!(
             out,
@@ -245,29 +253,6 @@ fn write_assumptions(out: &mut dyn Write, state: &State, question: &Question) ->
             MAX_SILENCE_MS / 1000
         )?;
     }
-    if question.default_min_isr.is_none() {
-        writeln!(
-            out,
-            "The metadata sets no default for {MIN_INSYNC_REPLICAS}, so the answer assumes 2 for topics with three or more \
-             replicas. If the brokers have another default, use --min-insync-replicas."
-        )?;
-        let doubles = state.topics.by_name().filter(|(_, key, it)| {
-            it.replicas.len() == 2
-                && state.topics.min_isr(key.topic_id).is_none()
-                && it
-                    .isr
-                    .iter()
-                    .any(|id| question.demands.stopping.contains(id))
-        });
-        let topics = BTreeSet::from_iter(doubles.map(|(topic, ..)| topic));
-        if !topics.is_empty() {
-            writeln!(
-                out,
-                "With a default of 2, these topics would refuse writes: {}.",
-                first_of(topics)
-            )?;
-        }
-    }
     Ok(())
 }
 
@@ -275,6 +260,10 @@ fn cells(affected: AffectedPartition) -> [String; 5] {
     let reason = match affected.harm {
         Harm::Offline => "no replica would stay in sync".to_owned(),
         Harm::UnderReplicated => "not all replicas are in sync".to_owned(),
+        Harm::UnknownMinIsr => format!(
+            "{} would be in sync, and the minimum is unknown",
+            affected.remaining
+        ),
         Harm::UnderMinIsr => format!(
             "{} would be in sync, {} needed",
             affected.remaining, affected.min_isr

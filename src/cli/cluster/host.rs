@@ -250,7 +250,7 @@ impl<'a> Host<'a> {
         let (config, ms) = (shell_word(self.access.config), ANSWER_TIMEOUT.as_millis());
         // The exit code is 1 if there is no leader.
         let command = format!(
-            "{{ bin/kraftd status --json --timeout {ms} -c {config} 2>&1 || [ $? = 1 ]; }}"
+            "{{ bin/kraftd status --json --timeout {ms}ms -c {config} 2>&1 || [ $? = 1 ]; }}"
         );
         run(self.access, self.name, &command)
     }

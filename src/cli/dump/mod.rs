@@ -271,7 +271,9 @@ fn dump_quorum(
         Ended::Failed(format!("{}: {error}{hint}", path.display()))
     };
     let target = arguments.remote.target(file, remote_log::TIMEOUT);
-    let Target { servers, connector } = target.map_err(|error| Ended::Failed(error.to_string()))?;
+    let Target {
+        servers, connector, ..
+    } = target.map_err(|error| Ended::Failed(error.to_string()))?;
     let mut opened = RemoteLog::open(address, &connector);
     for (host, port) in servers
         .iter()

@@ -175,7 +175,7 @@ impl State {
     }
 
     /// Whether a broker may be the target of a move, now or when it is back.
-    pub(crate) fn may_get_replicas(&self, id: NodeId) -> bool {
+    pub fn may_get_replicas(&self, id: NodeId) -> bool {
         self.brokers
             .get(id)
             .is_some_and(|it| it.has_uncordoned_directory())

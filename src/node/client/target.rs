@@ -20,6 +20,8 @@ pub struct Target {
     /// Some of its controllers.
     pub servers: Vec<(String, u16)>,
     pub connector: Connector,
+    /// If it is known, a leader of another cluster does not count.
+    pub cluster_id: Option<String>,
 }
 
 impl Target {
@@ -27,13 +29,31 @@ impl Target {
     pub fn of(identity: &Identity, connector: Connector) -> Target {
         let voters = identity.voters.iter().map(|it| (it.host.clone(), it.port));
         let servers = voters.chain(identity.bootstrap_servers.clone()).collect();
-        Target { servers, connector }
+        Target {
+            servers,
+            connector,
+            cluster_id: None,
+        }
     }
 
     /// Connects to the leader.
     pub fn leader(&self) -> Result<RemoteLog, RequestError> {
-        let start = OffsetAndEpoch::default();
-        self.first(move |address, connector| RemoteLog::open_at(address, start, connector))
+        let target = self.clone();
+        self.first(move |address, _| target.leader_through(address))
+    }
+
+    /// Connects to the leader that this controller names.
+    pub fn leader_through(&self, address: (&str, u16)) -> Result<RemoteLog, RequestError> {
+        let mut leader = RemoteLog::open_at(address, OffsetAndEpoch::default(), &self.connector)?;
+        match &self.cluster_id {
+            Some(id) if !leader.is_in_cluster(id)? => Err(RequestError::refused(
+                ErrorCode::INCONSISTENT_CLUSTER_ID,
+                format!(
+                    "the controller belongs to another cluster than the node of this file, whose cluster id is {id}"
+                ),
+            )),
+            Some(_) | None => Ok(leader),
+        }
     }
 
     /// Returns the voters according to the leader. Without one, any kraftd names them, and Java names its registered

@@ -70,12 +70,16 @@ fn can_stop(node: &StoppedNode) -> Outcome<Option<String>> {
     let not_now = |obstacle: String| format!("Do not stop node {id} now: {obstacle}.");
     voter::check_can_stop(node).map_err(|it| not_now(it.to_string()))?;
     let mut replica = node.quorum().metadata()?;
+    let options = options_of(Some(node.identity()));
+    // The file is that of a broker. If it sets no minimum either, Kafka's default counts.
+    let minimum = replica.state().minimum(Some(&options), None);
     let mut inquiry = Inquiry::new(
         Demands {
             stopping: vec![id],
+            typed_min_isr: Some(minimum.value),
             ..Demands::default()
         },
-        options_of(Some(node.identity())),
+        options,
         node.quorum().target.connector,
     );
     let (permanent, passing) = loop {

@@ -13,6 +13,7 @@ use kraftd_node::{
 
 use crate::{
     failure::{Outcome, fail},
+    inspect::cluster_id_of,
     machine::running_servers,
     supervisor::layout::BROKER_DIR,
     voters::quorum::{ANSWER_TIMEOUT, Quorum},
@@ -21,7 +22,10 @@ use crate::{
 /// Fails unless the leader says that the node's controller is no voter any more. Its log will be deleted.
 pub fn check(node: &Identity, adoption: Adoption) -> Outcome {
     let quorum = Quorum {
-        target: Target::of(node, Connector::of(node, ANSWER_TIMEOUT)),
+        target: Target {
+            cluster_id: cluster_id_of(node),
+            ..Target::of(node, Connector::of(node, ANSWER_TIMEOUT))
+        },
         timeout: Duration::ZERO,
     };
     let id = adoption.controller_id;

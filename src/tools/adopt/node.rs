@@ -37,6 +37,7 @@ use super::Task;
 use crate::{
     failure::{Outcome, fail},
     inspect::Replica,
+    inspect::cluster_id_of,
     machine::{
         advice_for_owner,
         running_servers::{self, Kind},
@@ -193,6 +194,7 @@ impl<'a> StoppedNode<'a> {
         target
             .servers
             .extend(in_log.map(|it| (it.host.clone(), it.port)));
+        target.cluster_id = cluster_id_of(self.identity());
         Quorum {
             target,
             timeout: self.task.timeout,

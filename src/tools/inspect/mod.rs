@@ -13,10 +13,19 @@ use std::{collections::BTreeMap, sync::Arc};
 
 pub use difference::first_difference;
 use kraftd_metadata::{self as metadata, configs::MIN_INSYNC_REPLICAS};
-use kraftd_node::config::Identity;
+use kraftd_node::{config::Identity, log::meta_properties};
 use kraftd_protocol::NodeId;
 pub use replica::{Progress, ReadError, Replica, Start};
 pub use since::Since;
+
+/// Returns the cluster id in the directory of a node, if that is formatted and this user can read it.
+pub fn cluster_id_of(node: &Identity) -> Option<String> {
+    Some(
+        meta_properties::read(&node.metadata_log_dir)
+            .ok()??
+            .cluster_id,
+    )
+}
 
 /// Returns options with the `min.insync.replicas` in a node's file.
 pub fn options_of(node: Option<&Identity>) -> metadata::Options {

@@ -41,6 +41,12 @@ pub enum ReadError {
     Unreadable(String),
     #[error("the leader has not finished a large operation. Try again")]
     Unfinished,
+    /// Kafka 3 leaves such a log if its first leader is deposed at once (KAFKA-20839).
+    #[error(
+        "the metadata log has no metadata.version. Set it to the release of your oldest node: kafka-features.sh \
+         --bootstrap-server HOST:PORT upgrade --metadata RELEASE"
+    )]
+    NoVersion,
 }
 
 impl ReadError {
@@ -59,6 +65,9 @@ fn hint(error: &RequestError) -> &'static str {
     match (error.code, error.kind) {
         (ErrorCode::CLUSTER_AUTHORIZATION_FAILED, _) => {
             "\nThis command reads the metadata log, which needs the permission CLUSTER_ACTION on the cluster."
+        }
+        (ErrorCode::INCONSISTENT_CLUSTER_ID, _) => {
+            "\nCorrect the controllers in the file. If you mean that other cluster, name it with --bootstrap-controller HOST:PORT."
         }
         (_, PeerError::NotKafka | PeerError::Closed) => {
             "\nUse the address of a controller listener. If it has TLS or SASL, add --command-config FILE."
@@ -91,7 +100,9 @@ impl<H: ReplayHook + Default> Replica<H> {
                 }
                 Ok(leader) => match Replica::read_from(leader, start, progress) {
                     Ok(replica) => return Ok(replica),
-                    Err(error @ ReadError::Unreadable(_)) => (error, false),
+                    Err(error @ (ReadError::Unreadable(_) | ReadError::NoVersion)) => {
+                        (error, false)
+                    }
                     Err(error) => (error, true),
                 },
             };
@@ -164,7 +175,10 @@ impl<H: ReplayHook + Default> Replica<H> {
                 return Ok(());
             }
             if waits_since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
-                return Err(ReadError::Unfinished);
+                return Err(match state.transaction() {
+                    Some(_) => ReadError::Unfinished,
+                    None => ReadError::NoVersion,
+                });
             }
             thread::sleep(RETRY_INTERVAL);
         }

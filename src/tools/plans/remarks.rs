@@ -178,19 +178,60 @@ fn unknown_minimum(state: &State, proposal: &Proposal) -> Option<String> {
     )
 }
 
-/// Names the brokers and partitions that a rebalance leaves alone.
-pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
-    let (mut members, (topics, targets)) = (
-        Goal::Rebalance.members(state),
-        (&constraints.topics, &constraints.targets),
-    );
+/// Returns the brokers among which a rebalance is wanted: those that can take replicas, and those that cannot.
+fn takers(state: &State, constraints: &Constraints) -> (Vec<NodeId>, Vec<NodeId>) {
+    let mut members = Goal::Rebalance.members(state);
     if let Some(rooms) = constraints.usage.as_ref().map(|it| it.rooms_after([])) {
         members.retain(|id| rooms.get(id).is_some_and(|room| room.fits(1)));
     }
-    let others = state
-        .brokers
-        .iter()
-        .filter(|(id, _)| !members.contains(id) && (targets.is_empty() || targets.contains(id)));
+    let (all, targets) = (state.brokers.iter().map(|(id, _)| id), &constraints.targets);
+    let wanted = all.filter(|id| targets.is_empty() || targets.contains(id));
+    wanted.partition(|id| members.contains(id))
+}
+
+/// Returns the brokers that a rebalance leaves short of replicas, although the operator has not excluded them.
+/// `state` is that from before the moves.
+pub fn unfilled(state: &State, proposal: &Proposal) -> Vec<NodeId> {
+    let constraints = &proposal.constraints;
+    let (takers, mut others) = takers(state, constraints);
+    let has_answered = |id: &NodeId| {
+        constraints
+            .usage
+            .as_ref()
+            .is_some_and(|it| it.disks.contains_key(id))
+    };
+    // By size, a broker whose disks are full has its share.
+    others.retain(|id| {
+        state.may_get_replicas(*id)
+            && match proposal.command.goal {
+                Goal::Rebalance => true,
+                Goal::RebalanceBySize => !has_answered(id),
+                Goal::Drain(_) | Goal::ReplicationFactor(_) => false,
+            }
+    });
+    if others.is_empty() {
+        return others;
+    }
+    let mut counts = BTreeMap::<NodeId, usize>::new();
+    let topics = &constraints.topics;
+    for (_, key, partition) in state.topics.by_name() {
+        if topics.is_empty() || topics.contains(&key.topic_id) {
+            partition
+                .target()
+                .for_each(|id| *counts.entry(id).or_default() += 1);
+        }
+    }
+    let count = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
+    let share =
+        takers.iter().chain(&others).map(count).sum::<usize>() / (takers.len() + others.len());
+    others.retain(|id| count(id) < share);
+    others
+}
+
+/// Names the brokers and partitions that a rebalance leaves alone.
+pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
+    let (topics, (_, others)) = (&constraints.topics, takers(state, constraints));
+    let others = state.brokers.iter().filter(|(id, _)| others.contains(id));
     let lines = others.map(|(id, broker)| match () {
         () if let Some(mode) = state
             .operator_requests()

@@ -104,7 +104,7 @@ pub fn remove(target: Target, id: NodeId, mut directory_id: Option<Uuid>) -> Out
         check_majority(&quorum, view, &others, others.len())?;
         was_voter = true;
         let request = RemoveRaftVoterRequest {
-            cluster_id: None,
+            cluster_id: quorum.target.cluster_id.clone(),
             voter_id: id,
             voter_directory_id: old.directory_id,
             ..Default::default()

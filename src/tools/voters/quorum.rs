@@ -58,6 +58,11 @@ impl Quorum {
     pub fn view(&self) -> Outcome<View> {
         let ask = |(host, port): &(String, u16)| {
             let leader = quorum::leader((host, *port), &self.target.connector)?;
+            if self.target.cluster_id.is_some() {
+                self.target
+                    .leader_through((&leader.host, leader.port))
+                    .ok()?;
+            }
             let response = quorum::ask((&leader.host, leader.port), &self.target.connector).ok()?;
             let state = response.topics.first()?.partitions.first()?.clone();
             let is_committing = state.error_code.is_ok() && state.high_watermark.known().is_some();

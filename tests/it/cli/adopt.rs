@@ -160,7 +160,7 @@ fn a_node_is_adopted_started_and_given_back() {
         java_node.node.log().contains("the broker runs")
     });
     java_node.says(
-        &[KRAFTD, "status", "--timeout", "5000"],
+        &[KRAFTD, "status", "--timeout", "5s"],
         0,
         &format!("the leader is {controller}"),
     );
@@ -411,7 +411,7 @@ fn a_node_starts_with_a_failed_data_disk() {
             false => fs::remove_dir_all(java_node.path("orders-0")).expect("deletes"),
         }
         java_node
-            .runs(|| java_node.says(&[KRAFTD, "status", "--timeout", "5000"], 0, "the leader is"));
+            .runs(|| java_node.says(&[KRAFTD, "status", "--timeout", "5s"], 0, "the leader is"));
     }
 }
 

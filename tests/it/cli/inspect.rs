@@ -1,13 +1,26 @@
 //! The commands that ask a running quorum about its brokers, partitions and history, and `kraftd backup`.
 
-use std::{fs, os::unix::fs::PermissionsExt, process::Output, time::Duration};
+use std::{
+    fs,
+    io::{Read, Write},
+    net::{TcpListener, TcpStream},
+    os::unix::fs::PermissionsExt,
+    process::Output,
+    time::Duration,
+};
 
 use kraftd::{
     controller::LoadedSnapshot,
     inspect::backup,
     protocol::{
-        BrokerEpoch,
-        api::{Request, Response},
+        BrokerEpoch, Epoch, NodeId,
+        api::{ApiKey, Request, Response},
+        header::RequestHeader,
+        messages::{
+            api_versions::{ApiVersion, ApiVersionsResponse},
+            fetch,
+        },
+        wire::Reader,
     },
 };
 use serde_json::{Value, json};
@@ -256,6 +269,123 @@ fn can_stop_counts_maintenance_a_typed_minimum_and_colocated_voters() {
         "would lose its majority",
     );
     says(&ask(&cluster, &format!("{}", 101 + follower)), 0, "Yes");
+}
+
+/// Before metadata.version 4.0, the metadata has no default for the minimum.
+#[test]
+fn can_stop_asks_for_a_minimum_that_only_the_brokers_know() {
+    let mut settings = Settings::new(Kind::Kraftd, 1, 0).with("broker.session.timeout.ms=3600000");
+    settings.format_arguments = vec!["--release-version=3.9".to_owned()];
+    let cluster = Cluster::start(&settings);
+    let brokers = [101, 102, 103, 104];
+    let _epochs = brokers.map(|id| cluster.fake_broker(id));
+    let _fetching = cluster.keep_fetching(&brokers);
+    create(&cluster, "known", &[&[104, 102, 103]], "2");
+    let topic = requests::assigned("unknown", &[&[101, 102, 103]]);
+    send(&cluster, 7, &requests::create(vec![topic], false));
+    for (words, code, expected) in [
+        ("101", 1, "Add --min-insync-replicas N"),
+        ("101 --wait", 1, "1 partition may fall below"),
+        ("101 --json", 1, "unknown-min-isr"),
+        (
+            "101 --min-insync-replicas 3",
+            1,
+            "2 would be in sync, 3 needed",
+        ),
+        ("101 --min-insync-replicas 2", 0, "Yes"),
+        ("101 --accept-outage", 0, "Yes"),
+        ("104", 0, "Yes"),
+    ] {
+        says(
+            &remote(&cluster, &format!("broker can-stop {words}")),
+            code,
+            expected,
+        );
+    }
+}
+
+#[test]
+fn a_command_leaves_another_cluster_than_that_of_its_file_alone() {
+    let (cluster, epochs) = start(1, &[]);
+    fence(&cluster, (101, epochs[0]));
+    let other = Cluster::format(&Settings::new(Kind::Kraftd, 1, 0));
+    let address = cluster.controllers[0].address();
+    other.controllers[0].add_property(&format!("controller.quorum.voters=1@{address}"));
+    for words in [
+        "broker unregister 101",
+        "broker drain 102 --execute",
+        "broker maintain 102",
+        "broker can-stop 102",
+        "rebalance --execute",
+        "voter remove 1",
+    ] {
+        says(&local(&other, words), 1, "belongs to another cluster");
+    }
+    says(
+        &local(&cluster, "broker unregister 101"),
+        0,
+        "is no longer registered",
+    );
+}
+
+/// Plays a leader of Kafka 3 whose log has no metadata.version (KAFKA-20839).
+fn serve_empty_log(mut socket: TcpStream) -> Option<()> {
+    loop {
+        let mut length = [0; 4];
+        socket.read_exact(&mut length).ok()?;
+        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
+        socket.read_exact(&mut frame).ok()?;
+        let header = RequestHeader::read(&mut Reader::new(&frame.into())).ok()?;
+        let response: Response = if header.api_key() == ApiKey::FETCH {
+            let mut partition = fetch::PartitionData::default();
+            (
+                partition.current_leader.leader_id,
+                partition.current_leader.leader_epoch,
+            ) = (NodeId(1), Epoch(1));
+            let topic = fetch::FetchableTopicResponse {
+                partitions: vec![partition],
+                ..Default::default()
+            };
+            fetch::FetchResponse {
+                responses: vec![topic],
+                ..Default::default()
+            }
+            .into()
+        } else {
+            let fetch = ApiVersion {
+                api_key: ApiKey::FETCH.0,
+                max_version: 17,
+                ..Default::default()
+            };
+            ApiVersionsResponse {
+                api_keys: vec![fetch],
+                ..Default::default()
+            }
+            .into()
+        };
+        let parts = response
+            .encode_frame(header.request_api_version, header.correlation_id)
+            .ok()?;
+        socket.write_all(&parts.concat()).ok()?;
+    }
+}
+
+#[test]
+fn a_log_without_a_metadata_version_is_named_as_the_cause() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = listener.local_addr().expect("an address").to_string();
+    std::thread::spawn(move || {
+        listener
+            .incoming()
+            .flatten()
+            .for_each(|it| _ = serve_empty_log(it))
+    });
+    let output = kraftd(&["broker", "list", "--bootstrap-controller", &address]).output_in_time();
+    says(
+        &output.expect("runs"),
+        1,
+        "the metadata log has no metadata.version",
+    );
 }
 
 #[test]

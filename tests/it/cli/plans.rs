@@ -2,7 +2,17 @@
 
 use std::fs;
 
-use kraftd::protocol::NodeId;
+use kraftd::{
+    metadata::moves::{
+        command::Command,
+        plan::{
+            Constraints, Goal,
+            space::{Disk, Usage},
+        },
+    },
+    plans::{Proposal, remarks},
+    protocol::NodeId,
+};
 use serde_json::json;
 use testing::{
     cluster::{Cluster, Kind, Settings},
@@ -257,4 +267,64 @@ fn a_stored_drain_goes_on_without_a_command() {
         );
         assert_eq!(throttles(&cluster.metadata()), [""; 0]);
     }
+}
+
+#[test]
+fn a_rebalance_misses_its_goal_if_a_broker_cannot_take_its_share() {
+    let (cluster, epochs) = start(1, &[]);
+    create(
+        &cluster,
+        "orders",
+        &[[&[101][..]; 3], [&[102][..]; 3]].concat(),
+        "1",
+    );
+    let state = cluster.metadata();
+    let unfilled = |goal, full: i32, targets: &[i32]| {
+        let disk = |id| {
+            let used_bytes = if id == full { 99 } else { 10 };
+            (
+                NodeId(id),
+                vec![Disk {
+                    total_bytes: 100,
+                    used_bytes,
+                    replicas: 3,
+                }],
+            )
+        };
+        let usage = Usage {
+            sizes: state.topics.by_name().map(|(_, key, _)| (key, 1)).collect(),
+            disks: [101, 102, 103].map(disk).into(),
+            max_percent: 85,
+        };
+        let targets = targets.iter().copied().map(NodeId).collect();
+        let constraints = Constraints {
+            usage: Some(usage),
+            ..Constraints::default()
+        };
+        let proposal = Proposal::make(
+            &state,
+            Command {
+                targets,
+                ..Command::of(goal)
+            },
+            constraints,
+        );
+        remarks::unfilled(&state, &proposal.expect("a plan"))
+    };
+    assert_eq!(unfilled(Goal::Rebalance, 103, &[]), [NodeId(103)]);
+    assert_eq!(unfilled(Goal::Rebalance, 103, &[101, 102]), []);
+    assert_eq!(unfilled(Goal::Rebalance, 101, &[]), []);
+    assert_eq!(unfilled(Goal::RebalanceBySize, 103, &[]), []);
+
+    fence(&cluster, (103, epochs[2]));
+    says(
+        &remote(&cluster, "rebalance"),
+        1,
+        "broker 103 could take no replicas",
+    );
+    says(
+        &remote(&cluster, "rebalance --to 101,102"),
+        0,
+        "Nothing to move",
+    );
 }

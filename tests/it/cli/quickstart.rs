@@ -168,7 +168,7 @@ fn a_killed_leader_is_replaced_and_restarted() {
     ));
     let asked = if leader == '1' { '2' } else { '1' };
     wait_until("three available voters", || {
-        let mut status = kraftd(&["status", "--timeout", "5000"]);
+        let mut status = kraftd(&["status", "--timeout", "5s"]);
         let status = status.arg(quickstart.file(asked)).output_in_time();
         text(&status.expect("runs").stdout).contains("; 3 of 3 voters available")
     });

@@ -641,6 +641,31 @@ fn stop_continues_after_a_node_of_another_user() {
     roots.wait_in_time().expect("ends");
 }
 
+/// Both nodes were started with the same relative name, and this user cannot see the directory of root's.
+#[test]
+fn stop_does_not_guess_the_file_of_a_node() {
+    needs!(Root);
+    isolate!();
+    let (of_root, site) = (formatted(7_502), formatted(7_503));
+    let mut roots = foreground(&of_root);
+    fs::remove_file(site.home().join("libexec/kraftd")).expect("a link");
+    copy_kraftd(&site.home().join("libexec"));
+    give_to_plain_user(site.home());
+    let output = site
+        .command(&["bin/kraftd", "stop", FILE])
+        .uid(NOBODY)
+        .output_in_time()
+        .expect("runs");
+    let said = text(&output.stderr);
+    assert!(
+        said.contains("may not see its working directory") && !said.contains("cannot stop"),
+        "{said}"
+    );
+    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(of_root.stop().status.code(), Some(0));
+    roots.wait_in_time().expect("ends");
+}
+
 /// A process that has exited has no working directory, so the name of its file no longer says which file that is.
 #[test]
 fn stop_ignores_a_node_of_another_folder_that_exits_meanwhile() {

@@ -48,7 +48,7 @@ fn status_uses_the_file_of_the_running_server_by_default() {
     node.wait_until("serves", || node.serves());
     let read = node.home().join(FILE).display().to_string();
     for dir in [node.home(), Path::new("/")] {
-        let (_, said) = status(dir, &["--timeout", "5000"]);
+        let (_, said) = status(dir, &["--timeout", "5s"]);
         let told = format!("The voters are listed in {read}.\n");
         assert!(said.contains(&told), "{said}");
     }
@@ -89,6 +89,6 @@ fn status_waits_for_a_slow_voter_but_not_for_the_whole_timeout() {
     assert!(said.contains("0 of 1 voter available"), "{said}");
     assert!(!said.contains("no answer in time"), "{said}");
     let started = Instant::now();
-    status(dir.path(), &["--timeout", "60000", "file"]);
+    status(dir.path(), &["--timeout", "60s", "file"]);
     assert!(started.elapsed() < Duration::from_secs(20));
 }

@@ -49,7 +49,7 @@ fn another_node_at_the_address_of_a_voter_does_not_count() {
     let _running = Running(server.expect("starts"));
     let mut said = String::new();
     wait_until("an answer", || {
-        let status = kraftd(&["status", "--timeout", "5000"])
+        let status = kraftd(&["status", "--timeout", "5s"])
             .arg(&asking)
             .output_in_time();
         said = text(&status.expect("runs").stdout);
@@ -83,7 +83,7 @@ fn a_single_voter_is_healthy_before_its_name_resolves() {
     let _running = Running(server.expect("starts"));
     let mut said = String::new();
     wait_until("the status of a node that commits", || {
-        let status = run(&["status", "--timeout", "5000"]);
+        let status = run(&["status", "--timeout", "5s"]);
         said = text(&status.stdout);
         status.status.code() == Some(0)
     });

@@ -80,7 +80,7 @@ fn documented_jq_expressions_work_on_real_output() {
     let file = controllers.cluster.folder().join("status.json");
     let mut report = Value::Null;
     wait_until("a leader among the other two voters", || {
-        let mut command = kraftd(&["status", "--json", "--timeout", "2000"]);
+        let mut command = kraftd(&["status", "--json", "--timeout", "2s"]);
         let output = command
             .arg(&controllers.files[0])
             .output_in_time()

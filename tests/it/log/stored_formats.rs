@@ -314,7 +314,7 @@ impl Quorum {
         let _running = self.start(id);
         let standing = wait_for("the status of a voter", TIMEOUT, || {
             let mut status = kraftd("status");
-            status.args(["--json", "--timeout", "1000"]);
+            status.args(["--json", "--timeout", "1s"]);
             let output = status.arg(self.path(id, ".properties")).output_in_time();
             let output = output.expect("kraftd status runs").stdout;
             let report: Value = serde_json::from_slice(&output).unwrap_or_default();

@@ -107,7 +107,7 @@ fn status_names_fenced_brokers_and_partitions_without_a_leader() {
     let _running = site.start();
     site.wait_until_it_leads();
     let status = || {
-        let mut status = kraftd(&["status", "--timeout", "5000"]);
+        let mut status = kraftd(&["status", "--timeout", "5s"]);
         status.arg(site.file());
         run_to_end("kraftd status", status)
     };

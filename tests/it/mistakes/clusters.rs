@@ -103,7 +103,7 @@ fn status_omits_a_voter_that_a_foreign_node_replaced() {
     let leader = sites.iter().position(Site::leads).expect("a leader");
     let replaced = (leader + 1) % 3;
     let status = |words: &[&str]| {
-        let mut status = kraftd(&["status", "--timeout", "5000"]);
+        let mut status = kraftd(&["status", "--timeout", "5s"]);
         status.args(words).arg(sites[leader].file());
         status.output_in_time().expect("kraftd runs")
     };

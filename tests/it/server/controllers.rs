@@ -78,7 +78,7 @@ impl Controllers {
 
     /// Runs `kraftd status` with the file of the first controller.
     pub fn status(&self) -> Output {
-        let mut command = kraftd(&["status", "--timeout", "2000"]);
+        let mut command = kraftd(&["status", "--timeout", "2s"]);
         command.arg(&self.files[0]).output_in_time().expect("runs")
     }
 

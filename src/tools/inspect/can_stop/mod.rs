@@ -7,7 +7,7 @@ use std::{
     time::Instant,
 };
 
-use kraftd_metadata::{Options, State, configs::minimum::Source, partitions::Partition};
+use kraftd_metadata::{Options, State, configs::minimum::Source};
 use kraftd_node::client::{
     connection::{Connector, RequestError},
     quorum,
@@ -70,6 +70,7 @@ pub struct AffectedPartition<'a> {
     pub isr: &'a [NodeId],
     /// The number of replicas that would stay in sync.
     pub remaining: usize,
+    /// If it is unknown, the highest that it can be.
     pub min_isr: usize,
     /// Whether the other brokers have too few replicas, so that waiting will not help.
     pub is_permanent: bool,
@@ -82,6 +83,8 @@ pub struct AffectedPartition<'a> {
 pub enum Harm {
     Offline,
     UnderMinIsr,
+    /// It refuses writes if the files of the brokers have a high enough minimum.
+    UnknownMinIsr,
     /// It has enough replicas in sync, but not all.
     UnderReplicated,
 }
@@ -229,12 +232,10 @@ impl Question<'_> {
                 if !is_affected && !is_short {
                     return None;
                 }
-                let min_isr = state.topics.min_isr(key.topic_id).or(self.default_min_isr);
+                let known = state.topics.min_isr(key.topic_id).or(self.default_min_isr);
                 // As on brokers, the minimum is at most the number of replicas.
                 let replicas = partition.replicas.iter().filter(is_kept).count();
-                let min_isr = min_isr
-                    .unwrap_or_else(|| assumed_min_isr(&partition))
-                    .min(replicas);
+                let min_isr = known.unwrap_or(replicas).min(replicas);
                 let remaining = partition
                     .isr
                     .iter()
@@ -246,7 +247,9 @@ impl Question<'_> {
                     .count();
                 let harm = match remaining {
                     0 if is_affected => Harm::Offline,
-                    _ if is_affected && remaining < min_isr => Harm::UnderMinIsr,
+                    _ if is_affected && remaining < min_isr => {
+                        known.map_or(Harm::UnknownMinIsr, |_| Harm::UnderMinIsr)
+                    }
                     _ => is_short.then_some(Harm::UnderReplicated)?,
                 };
                 let needed = match self.demands.accepts_outage {
@@ -266,13 +269,5 @@ impl Question<'_> {
                     is_accepted: remaining >= needed && !is_short,
                 })
             })
-    }
-}
-
-/// The files of brokers may set a minimum that controllers do not know. This is the usual one.
-fn assumed_min_isr(partition: &Partition) -> usize {
-    match partition.replication_factor() {
-        0..=2 => 1,
-        _ => 2,
     }
 }

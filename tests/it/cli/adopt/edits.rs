@@ -13,7 +13,7 @@ use super::{FILE, JavaNode, KRAFTD, SEGMENT, broker};
 use crate::cli::home::{self, CLUSTER_ID, Node, START};
 
 const NOTE: &str = "kraftd-adopted.properties";
-const STATUS: [&str; 4] = [KRAFTD, "status", "--timeout", "5000"];
+const STATUS: [&str; 4] = [KRAFTD, "status", "--timeout", "5s"];
 
 impl JavaNode {
     fn adopted(id: usize) -> JavaNode {

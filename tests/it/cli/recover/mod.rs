@@ -72,7 +72,7 @@ fn a_voter_in_the_log_recovers_as_the_only_voter() {
     // It joins by itself, because of its configuration.
     quorum.start_node(1);
     wait_until("two voters", || {
-        let status = quorum.kraftd(&["status"], 0, &["--timeout", "1000"]);
+        let status = quorum.kraftd(&["status"], 0, &["--timeout", "1s"]);
         text(&status.stdout).contains("2 of 2 voters available")
     });
     assert!(quorum.has_value(1));

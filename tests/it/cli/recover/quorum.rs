@@ -164,7 +164,7 @@ impl Quorum {
     }
 
     pub fn is_leading(&self, at: usize) -> bool {
-        self.kraftd(&["status"], at, &["--timeout", "1000"])
+        self.kraftd(&["status"], at, &["--timeout", "1s"])
             .status
             .success()
     }

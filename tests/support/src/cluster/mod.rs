@@ -467,6 +467,7 @@ impl Cluster {
     pub fn metadata_by(&self, connector: Connector) -> State {
         let addresses = self.controllers.iter().map(Node::address);
         let target = Target {
+            cluster_id: None,
             servers: addresses
                 .map(|it| (it.ip().to_string(), it.port()))
                 .collect(),
