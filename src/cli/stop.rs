@@ -106,9 +106,6 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     );
     arguments.files.extend(generated);
     let processes = running_servers::all();
-    processes
-        .iter()
-        .for_each(|it| arguments.report_unidentified(it));
     let servers = processes.iter().filter(|process| {
         let server = process.server.as_ref();
         // `is_ours` comes second because it may read the server's file, which may be on a disk that hangs.
@@ -117,6 +114,9 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     });
     let wanted = with_quickstarts(arguments.choose(servers.collect()), &processes);
     if wanted.is_empty() {
+        processes
+            .iter()
+            .for_each(|it| arguments.report_unidentified(it));
         // Kafka's script also prints this to standard output.
         say!("{NO_SERVER}");
         return Err(Failure::REPORTED);

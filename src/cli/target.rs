@@ -115,22 +115,23 @@ impl Remote {
 impl Arguments {
     /// `command` has the words of the command, such as `broker list`. It may be run again as another user, see
     /// [`node_file::named_or_found`].
+    ///
+    /// If the cluster id of the file's node can be read, only controllers with that id count.
     pub fn cluster(&self, command: &str) -> Outcome<Cluster> {
-        self.cluster_with(command, remote_log::TIMEOUT)
+        let mut cluster = self.any_cluster(command, remote_log::TIMEOUT)?;
+        cluster.target.cluster_id = cluster.id_of_node().unwrap_or_default();
+        Ok(cluster)
     }
 
-    /// If the node of the file is formatted, only controllers with its cluster id count.
-    pub fn cluster_with(&self, command: &str, timeout: Duration) -> Outcome<Cluster> {
+    /// Like [`Arguments::cluster`], but fails if the node has a cluster id that cannot be read.
+    pub fn cluster_to_change(&self, command: &str, timeout: Duration) -> Outcome<Cluster> {
         let mut cluster = self.any_cluster(command, timeout)?;
-        if let Some((_, node)) = cluster.node.clone() {
-            let dir = node.metadata_log_dir.display().to_string();
-            cluster.target.cluster_id = read_with_timeout(move || cluster_id_of(&node)).ok_or_else(|| {
-                format!(
-                    "cannot read the cluster id in {dir}: the disk does not respond. Name the controllers with \
-                     --bootstrap-controller HOST:PORT"
-                )
-            })?;
-        }
+        cluster.target.cluster_id = cluster.id_of_node().map_err(|cause| {
+            format!(
+                "cannot check that the file names the controllers of its own cluster: {cause}\nRun this command as the \
+                 user of the node, or name the controllers with --bootstrap-controller HOST:PORT."
+            )
+        })?;
         Ok(cluster)
     }
 
@@ -177,6 +178,17 @@ impl Arguments {
 }
 
 impl Cluster {
+    fn id_of_node(&self) -> Result<Option<String>, String> {
+        let Some((_, node)) = self.node.clone() else {
+            return Ok(None);
+        };
+        let hangs = format!(
+            "the disk of {} does not respond",
+            node.metadata_log_dir.display()
+        );
+        read_with_timeout(move || cluster_id_of(&node)).unwrap_or(Err(hangs))
+    }
+
     /// Copies the metadata, with a progress bar if that takes long.
     pub fn read<H: ReplayHook + Default>(&self, start: Start) -> Outcome<Replica<H>> {
         self.try_read(start).map_err(Failure::from)

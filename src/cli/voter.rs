@@ -28,7 +28,7 @@ pub enum Command {
 pub fn run(command: &Command) -> Outcome {
     match command {
         Command::Add(target) => {
-            let cluster = target.cluster_with("voter add", ANSWER_TIMEOUT)?;
+            let cluster = target.cluster_to_change("voter add", ANSWER_TIMEOUT)?;
             let Some((_, node)) = cluster.node.filter(|(_, it)| it.is_controller) else {
                 return fail!("Specify the file of the new controller with -c FILE.");
             };
@@ -42,7 +42,7 @@ pub fn run(command: &Command) -> Outcome {
             directory_id,
             target,
         } => {
-            let cluster = target.cluster_with("voter remove", ANSWER_TIMEOUT)?;
+            let cluster = target.cluster_to_change("voter remove", ANSWER_TIMEOUT)?;
             match voters::remove(cluster.target, NodeId(*id), *directory_id)? {
                 true => say!("Removed voter {id}."),
                 false if directory_id.is_some() => say!(

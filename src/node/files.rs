@@ -99,6 +99,11 @@ fn without_marks(text: &str, mark: &str) -> io::Result<String> {
             .keys()
             .find(|key| of_java.get(*key) != meant.get(*key))
         {
+            // After a full-width `=`, the key includes a secret.
+            let key = key
+                .split(|it: char| !it.is_ascii())
+                .next()
+                .unwrap_or_default();
             return Err(misread_mark(&format!("the line with {key}")));
         }
     }

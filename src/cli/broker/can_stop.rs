@@ -166,14 +166,20 @@ fn write_verdict(out: &mut dyn Write, state: &State, question: &Question) -> io:
         .chain(found().filter(|it| !it.is_permanent));
     table.extend(permanent_first.take(MAX_ROWS).map(cells));
     output::write_first_rows(out, &table, count)?;
-    if found().any(|it| it.harm == Harm::UnknownMinIsr) {
-        return writeln!(
+    let unknown = found().filter(|it| it.harm == Harm::UnknownMinIsr).count();
+    if unknown > 0 {
+        writeln!(
             out,
-            "\nThe answer depends on {MIN_INSYNC_REPLICAS} in the files of the brokers, which controllers cannot read. Add \
-             --min-insync-replicas N with that value, or with 1 if the files have none."
-        );
+            "\nFor {}, the answer depends on {MIN_INSYNC_REPLICAS} in the files of the brokers, which controllers cannot \
+             read. Add --min-insync-replicas N with that value, or with 1 if the files have none.",
+            counted(unknown, "partition")
+        )?;
     }
-    match found().filter(|it| it.is_permanent).count() {
+    match found()
+        .filter(|it| it.is_permanent && it.harm != Harm::UnknownMinIsr)
+        .count()
+    {
+        0 if unknown > 0 => Ok(()),
         0 if !question.brokers_in_maintenance.is_empty() => writeln!(out),
         0 => writeln!(
             out,
@@ -260,14 +266,13 @@ fn cells(affected: AffectedPartition) -> [String; 5] {
     let reason = match affected.harm {
         Harm::Offline => "no replica would stay in sync".to_owned(),
         Harm::UnderReplicated => "not all replicas are in sync".to_owned(),
-        Harm::UnknownMinIsr => format!(
-            "{} would be in sync, and the minimum is unknown",
-            affected.remaining
-        ),
-        Harm::UnderMinIsr => format!(
-            "{} would be in sync, {} needed",
-            affected.remaining, affected.min_isr
-        ),
+        Harm::UnderMinIsr | Harm::UnknownMinIsr => match affected.min_isr {
+            Some(min_isr) => format!("{} would be in sync, {min_isr} needed", affected.remaining),
+            None => format!(
+                "{} would be in sync, and the minimum is unknown",
+                affected.remaining
+            ),
+        },
     };
     [
         affected.topic.to_owned(),

@@ -1,6 +1,7 @@
 //! `kraftd broker unregister`: removes a broker from the metadata. Unlike Kafka's tool, it refuses one that is in use.
 
 use kraftd::{
+    client::remote_log,
     console::say,
     failure::{Outcome, fail},
     inspect::Start,
@@ -23,7 +24,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let id = arguments.id;
     let mut replica = arguments
         .target
-        .cluster("broker unregister")?
+        .cluster_to_change("broker unregister", remote_log::TIMEOUT)?
         .read::<()>(Start::Newest)?;
     let state = replica.state();
     match state.brokers.get(id) {

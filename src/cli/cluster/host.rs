@@ -349,7 +349,8 @@ fn failure(host: &str, command: &str, output: &Output) -> String {
 /// Returns the standard error of a command, followed by its standard output.
 fn all_output(output: &Output) -> String {
     let bytes = [&output.stderr[..], &output.stdout[..]].concat();
-    String::from_utf8_lossy(&bytes).trim().to_owned()
+    // ssh ends its own lines with CRLF.
+    String::from_utf8_lossy(&bytes).trim().replace("\r\n", "\n")
 }
 
 /// Runs a command, and returns its output. If it takes longer than `timeout`, kills it and returns `None`.

@@ -108,16 +108,19 @@ fn run(
         let written = reassignment_file::write(path, session.state(), &proposal.plan.moves);
         session.tell(written.map_err(with_hint_for_root)?);
     }
-    let unfilled = remarks::unfilled(session.state(), &proposal);
-    match (arguments.execute, proposal.is_stored) {
-        (_, false) if !proposal.changes_anything(session.state()) => {
-            return conclude(session, &proposal, &unfilled, None);
-        }
-        (true, _) => return execute(session, arguments, &proposal, &unfilled, gauge),
-        (false, true) => session.tell("Nothing was changed. To wait for the end, add --execute."),
-        (false, false) => session.tell("Nothing was changed. To begin, add --execute."),
+    let shortfall = remarks::shortfall(session.state(), &proposal);
+    if !proposal.is_stored && !proposal.changes_anything(session.state()) {
+        conclude(session, &proposal, None)?;
+    } else if arguments.execute {
+        execute(session, arguments, &proposal, gauge)?;
+    } else {
+        session.tell(match proposal.is_stored {
+            true => "Nothing was changed. To wait for the end, add --execute.",
+            false => "Nothing was changed. To begin, add --execute.",
+        });
+        return Ok(());
     }
-    Ok(())
+    shortfall.map_or(Ok(()), |it| Err(it.into()))
 }
 
 /// Prints the plan. Fails if it cannot be carried out.
@@ -166,7 +169,6 @@ fn execute(
     session: &mut Session,
     arguments: &Arguments,
     proposal: &Proposal,
-    unfilled: &[NodeId],
     gauge: Option<Gauge>,
 ) -> Outcome {
     let awaited = [
@@ -192,16 +194,11 @@ fn execute(
             .any(|id| ids.contains(&id)),
         None => state.operator_requests().rebalance,
     })?;
-    conclude(session, proposal, unfilled, Some(&awaited))
+    conclude(session, proposal, Some(&awaited))
 }
 
-/// Says whether the goal is reached. `awaited` is `None` if there was nothing to move. See [`remarks::unfilled`].
-fn conclude(
-    session: &Session,
-    proposal: &Proposal,
-    unfilled: &[NodeId],
-    awaited: Option<&[Move]>,
-) -> Outcome {
+/// Says whether the goal is reached. `awaited` is `None` if there was nothing to move.
+fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) -> Outcome {
     let (state, command) = (session.state(), &proposal.command);
     if let Some(ids) = command.emptied() {
         return conclude_drain(session, ids);
@@ -225,13 +222,6 @@ fn conclude(
         return fail!(
             "The plan has ended, but {} did not move. To see why, or to plan the rest, run the command again.",
             counted(left, "partition")
-        );
-    }
-    if !unfilled.is_empty() {
-        return fail!(
-            "The brokers are not even, because {} could take no replicas. Start the brokers that are down, make space, or \
-             raise --max-disk-use, and run the command again. To leave a broker out, name the others with --to.",
-            brokers(unfilled)
         );
     }
     session.tell(match &command.goal {

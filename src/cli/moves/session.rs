@@ -8,6 +8,7 @@ use std::{
 
 use kraftd::{
     client::operator_requests::{self, Setting},
+    client::remote_log,
     console::{complain, say},
     failure::{Outcome, fail},
     inspect::{Replica, Start},
@@ -68,7 +69,9 @@ pub struct Pending {
 
 impl<'a> Session<'a> {
     pub fn open(arguments: &'a Arguments, command: &str) -> Outcome<Session<'a>> {
-        let cluster = arguments.target.cluster(command)?;
+        let cluster = arguments
+            .target
+            .cluster_to_change(command, remote_log::TIMEOUT)?;
         Ok(Session {
             arguments,
             replica: cluster.read(Start::Newest)?,

@@ -6,6 +6,7 @@ use std::iter;
 
 use kraftd::{
     client::elections::{self, Election},
+    client::remote_log,
     console::say,
     failure::{Outcome, fail},
     inspect::Start,
@@ -53,7 +54,9 @@ enum Choice {
 }
 
 pub fn run(arguments: &Arguments) -> Outcome {
-    let cluster = arguments.target.cluster("partition elect")?;
+    let cluster = arguments
+        .target
+        .cluster_to_change("partition elect", remote_log::TIMEOUT)?;
     let mut replica = cluster.read::<()>(Start::Newest)?;
     let state = replica.state().clone();
     broker_ids::check_known(&state, &arguments.lost)?;

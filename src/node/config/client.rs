@@ -5,8 +5,8 @@ use std::path::Path;
 use kraftd_security::sasl::Login;
 
 use super::{
-    ConfigError, Environment, Identity, Problem, WarningKind, login_of, sasl, tls::Tls,
-    values::Values,
+    ConfigError, Environment, Identity, Problem, WarningKind, login_of, problem::NOT_ASCII, sasl,
+    tls::Tls, values::Values,
 };
 
 const PROTOCOL: &str = "security.protocol";
@@ -42,15 +42,11 @@ impl ClientSecurity {
                 warnings,
             });
         }
-        if let Some(cause) = values
-            .why_missing(PROTOCOL)
-            .filter(|_| !values.is_set(PROTOCOL))
-        {
-            return Err(Problem::new(format!(
-                "{PROTOCOL} is not set, so the command would use plain text"
-            ))
-            .hint(cause)
-            .into());
+        if !values.is_set(PROTOCOL) && !values.all_set().keys().all(|key| key.is_ascii()) {
+            let message = format!("{PROTOCOL} is not set, so the command would use plain text");
+            return Err(Problem::new(message)
+                .hint(format!("a key {NOT_ASCII}"))
+                .into());
         }
         let protocol = values.text(PROTOCOL).unwrap_or("PLAINTEXT");
         let (has_tls, has_sasl) = match protocol.to_uppercase().as_str() {
@@ -77,10 +73,9 @@ impl ClientSecurity {
 /// Kafka's clients connect without TLS and SASL then, and so does the command.
 fn without_protocol(values: &Values) -> Option<String> {
     let needs_it = |key: &&String| {
-        key.is_ascii()
-            && (key.starts_with("ssl.")
-                || key.starts_with("sasl.")
-                || strsim::levenshtein(&key.to_lowercase(), PROTOCOL) <= 2)
+        key.starts_with("ssl.")
+            || key.starts_with("sasl.")
+            || strsim::levenshtein(&key.to_lowercase(), PROTOCOL) <= 2
     };
     let key = values
         .all_set()

@@ -117,7 +117,7 @@ pub(crate) const COMMENT_HINT: &str =
     "a comment needs a line of its own: after a value, it is read as part of the value";
 
 /// Follows the place of such a character, which may be invisible.
-pub(crate) const NOT_ASCII: &str = "has a character outside ASCII, which Java reads as ISO-8859-1. Delete it, or write it as an escape such as \\u00e9";
+pub(crate) const NOT_ASCII: &str = "has a character outside ASCII, which Java reads as ISO-8859-1. Replace it with its ASCII form, delete it, or write it as an escape such as \\u00e9";
 
 pub(crate) fn is_quoted(value: &str) -> bool {
     value.starts_with(QUOTES)

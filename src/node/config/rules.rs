@@ -283,6 +283,13 @@ pub(super) fn warnings(
     let mut warnings = values.warnings.clone();
     warnings.extend(access::warnings(values, listeners, node)?);
     warnings.extend(monitor_warnings(values));
+    if let Err(problem) = values.java.check_complete() {
+        let text = format!(
+            "{}. Until then, the launcher refuses this node",
+            problem.on_one_line()
+        );
+        warnings.push(Warning::new("", text));
+    }
     if interval.saturating_mul(2) > timeout {
         let text = format!(
             "{heartbeat} ({} ms) must be less than or equal to half of the {session} ({} ms), or a single late \

@@ -84,7 +84,9 @@ impl Validator {
         match self {
             Validator::Signed(signed) => Ok(signed.check(token, keys, now_ms)?),
             Validator::Unsigned(unsigned) => unsigned.check(token, now_ms),
-            Validator::Lacks(key) => Err(format!("no token is accepted until {key} is set").into()),
+            Validator::Lacks(key) => {
+                Err(format!("no token is accepted, because {key} has no value").into())
+            }
         }
     }
 }

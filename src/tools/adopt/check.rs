@@ -71,7 +71,7 @@ fn can_stop(node: &StoppedNode) -> Outcome<Option<String>> {
     voter::check_can_stop(node).map_err(|it| not_now(it.to_string()))?;
     let mut replica = node.quorum().metadata()?;
     let options = options_of(Some(node.identity()));
-    // The file is that of a broker. If it sets no minimum either, Kafka's default counts.
+    // The node is a broker itself. So if neither the metadata nor its file has a minimum, that is Kafka's default.
     let minimum = replica.state().minimum(Some(&options), None);
     let mut inquiry = Inquiry::new(
         Demands {
@@ -100,8 +100,9 @@ fn can_stop(node: &StoppedNode) -> Outcome<Option<String>> {
     };
     let harm = |count: usize| {
         format!(
-            "{} would go offline or refuse writes (see `kraftd broker can-stop {id}`)",
-            counted(count, "partition")
+            "{} would go offline or refuse writes (see `kraftd broker can-stop {id} --min-insync-replicas {}`)",
+            counted(count, "partition"),
+            minimum.value
         )
     };
     match passing {

@@ -23,7 +23,7 @@ use crate::{
 pub fn check(node: &Identity, adoption: Adoption) -> Outcome {
     let quorum = Quorum {
         target: Target {
-            cluster_id: cluster_id_of(node),
+            cluster_id: cluster_id_of(node)?,
             ..Target::of(node, Connector::of(node, ANSWER_TIMEOUT))
         },
         timeout: Duration::ZERO,

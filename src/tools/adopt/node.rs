@@ -194,7 +194,7 @@ impl<'a> StoppedNode<'a> {
         target
             .servers
             .extend(in_log.map(|it| (it.host.clone(), it.port)));
-        target.cluster_id = cluster_id_of(self.identity());
+        target.cluster_id = cluster_id_of(self.identity()).unwrap_or_default();
         Quorum {
             target,
             timeout: self.task.timeout,

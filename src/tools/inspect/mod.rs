@@ -18,13 +18,16 @@ use kraftd_protocol::NodeId;
 pub use replica::{Progress, ReadError, Replica, Start};
 pub use since::Since;
 
-/// Returns the cluster id in the directory of a node, if that is formatted and this user can read it.
-pub fn cluster_id_of(node: &Identity) -> Option<String> {
-    Some(
-        meta_properties::read(&node.metadata_log_dir)
-            .ok()??
-            .cluster_id,
-    )
+/// Returns the cluster id in the directory of a node, or `None` if that is not formatted on this host.
+pub fn cluster_id_of(node: &Identity) -> Result<Option<String>, String> {
+    let dir = &node.metadata_log_dir;
+    match meta_properties::read(dir).map_err(|error| error.to_string())? {
+        None if dir.is_relative() => Err(format!(
+            "{} is a relative path, and has no node from here",
+            dir.display()
+        )),
+        stored => Ok(stored.map(|it| it.cluster_id)),
+    }
 }
 
 /// Returns options with the `min.insync.replicas` in a node's file.

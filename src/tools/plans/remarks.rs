@@ -178,60 +178,82 @@ fn unknown_minimum(state: &State, proposal: &Proposal) -> Option<String> {
     )
 }
 
-/// Returns the brokers among which a rebalance is wanted: those that can take replicas, and those that cannot.
-fn takers(state: &State, constraints: &Constraints) -> (Vec<NodeId>, Vec<NodeId>) {
+/// Returns the brokers that can take replicas in a rebalance.
+fn takers(state: &State, constraints: &Constraints) -> Vec<NodeId> {
     let mut members = Goal::Rebalance.members(state);
     if let Some(rooms) = constraints.usage.as_ref().map(|it| it.rooms_after([])) {
         members.retain(|id| rooms.get(id).is_some_and(|room| room.fits(1)));
     }
-    let (all, targets) = (state.brokers.iter().map(|(id, _)| id), &constraints.targets);
-    let wanted = all.filter(|id| targets.is_empty() || targets.contains(id));
-    wanted.partition(|id| members.contains(id))
+    members
 }
 
-/// Returns the brokers that a rebalance leaves short of replicas, although the operator has not excluded them.
-/// `state` is that from before the moves.
-pub fn unfilled(state: &State, proposal: &Proposal) -> Vec<NodeId> {
-    let constraints = &proposal.constraints;
-    let (takers, mut others) = takers(state, constraints);
-    let has_answered = |id: &NodeId| {
-        constraints
-            .usage
-            .as_ref()
-            .is_some_and(|it| it.disks.contains_key(id))
+/// Says why a rebalance misses its goal, if it does. `state` is that from before its moves.
+pub fn shortfall(state: &State, proposal: &Proposal) -> Option<String> {
+    use UnmovableReason::{NoSpace, Offline, UnknownSize};
+    if !proposal.command.goal.is_rebalance() {
+        return None;
+    }
+    let unfilled = unfilled(state, proposal);
+    let skipped = proposal.plan.skipped.iter();
+    let cause = match skipped
+        .filter(|(_, why)| matches!(why, NoSpace | Offline | UnknownSize))
+        .count()
+    {
+        _ if !unfilled.is_empty() => format!("{} cannot take more replicas", brokers(unfilled)),
+        0 => return None,
+        count => format!("it skips {}", counted(count, "partition")),
     };
+    Some(format!(
+        "This rebalance misses its goal, because {cause}. Start or unregister the brokers that are down, \
+         make space, or raise --max-disk-use. Then run the command again. Or narrow it with --to or --topic."
+    ))
+}
+
+/// Returns the brokers that have less than their share and can take nothing, unless the operator has excluded them.
+fn unfilled(state: &State, proposal: &Proposal) -> Vec<NodeId> {
+    let Command {
+        goal,
+        topics,
+        targets,
+    } = &proposal.command;
+    let (takers, usage) = (
+        takers(state, &proposal.constraints),
+        proposal.constraints.usage.as_ref(),
+    );
     // By size, a broker whose disks are full has its share.
-    others.retain(|id| {
-        state.may_get_replicas(*id)
-            && match proposal.command.goal {
-                Goal::Rebalance => true,
-                Goal::RebalanceBySize => !has_answered(id),
-                Goal::Drain(_) | Goal::ReplicationFactor(_) => false,
-            }
-    });
-    if others.is_empty() {
-        return others;
+    let has_share = |id: &NodeId| {
+        *goal == Goal::RebalanceBySize && usage.is_some_and(|it| it.disks.contains_key(id))
+    };
+    let is_wanted =
+        |id: &NodeId| state.may_get_replicas(*id) && (targets.is_empty() || targets.contains(id));
+    let all = state.brokers.iter().map(|(id, _)| id);
+    let mut unfilled =
+        Vec::from_iter(all.filter(|id| is_wanted(id) && !takers.contains(id) && !has_share(id)));
+    let mut counts = BTreeMap::from_iter(takers.iter().chain(&unfilled).map(|id| (*id, 0_usize)));
+    let chosen = state
+        .topics
+        .by_name()
+        .filter(|(topic, ..)| topics.is_empty() || topics.contains(*topic));
+    for (_, _, partition) in chosen {
+        partition
+            .target()
+            .for_each(|id| *counts.entry(id).or_default() += 1);
     }
-    let mut counts = BTreeMap::<NodeId, usize>::new();
-    let topics = &constraints.topics;
-    for (_, key, partition) in state.topics.by_name() {
-        if topics.is_empty() || topics.contains(&key.topic_id) {
-            partition
-                .target()
-                .for_each(|id| *counts.entry(id).or_default() += 1);
-        }
-    }
-    let count = |id: &NodeId| counts.get(id).copied().unwrap_or(0);
-    let share =
-        takers.iter().chain(&others).map(count).sum::<usize>() / (takers.len() + others.len());
-    others.retain(|id| count(id) < share);
-    others
+    let total: usize = counts.values().sum();
+    unfilled.retain(|id| counts[id] < total / counts.len());
+    unfilled
 }
 
 /// Names the brokers and partitions that a rebalance leaves alone.
 pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
-    let (topics, (_, others)) = (&constraints.topics, takers(state, constraints));
-    let others = state.brokers.iter().filter(|(id, _)| others.contains(id));
+    let (members, (topics, targets)) = (
+        takers(state, constraints),
+        (&constraints.topics, &constraints.targets),
+    );
+    let others = state
+        .brokers
+        .iter()
+        .filter(|(id, _)| !members.contains(id) && (targets.is_empty() || targets.contains(id)));
     let lines = others.map(|(id, broker)| match () {
         () if let Some(mode) = state
             .operator_requests()

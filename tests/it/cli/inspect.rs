@@ -321,6 +321,13 @@ fn a_command_leaves_another_cluster_than_that_of_its_file_alone() {
     ] {
         says(&local(&other, words), 1, "belongs to another cluster");
     }
+    fs::write(other.controllers[0].data().join("meta.properties"), "").expect("writes");
+    says(
+        &local(&other, "broker unregister 101"),
+        1,
+        "cannot check that the file",
+    );
+    says(&local(&other, "broker list"), 0, "101");
     says(
         &local(&cluster, "broker unregister 101"),
         0,

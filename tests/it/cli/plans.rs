@@ -279,9 +279,9 @@ fn a_rebalance_misses_its_goal_if_a_broker_cannot_take_its_share() {
         "1",
     );
     let state = cluster.metadata();
-    let unfilled = |goal, full: i32, targets: &[i32]| {
+    let cause = |goal, (full, used): (i32, u64), targets: &[i32]| {
         let disk = |id| {
-            let used_bytes = if id == full { 99 } else { 10 };
+            let used_bytes = if id == full { used } else { 10 };
             (
                 NodeId(id),
                 vec![Disk {
@@ -292,7 +292,7 @@ fn a_rebalance_misses_its_goal_if_a_broker_cannot_take_its_share() {
             )
         };
         let usage = Usage {
-            sizes: state.topics.by_name().map(|(_, key, _)| (key, 1)).collect(),
+            sizes: state.topics.by_name().map(|(_, key, _)| (key, 5)).collect(),
             disks: [101, 102, 103].map(disk).into(),
             max_percent: 85,
         };
@@ -309,18 +309,32 @@ fn a_rebalance_misses_its_goal_if_a_broker_cannot_take_its_share() {
             },
             constraints,
         );
-        remarks::unfilled(&state, &proposal.expect("a plan"))
+        let shortfall = remarks::shortfall(&state, &proposal.expect("a plan"))?;
+        Some(
+            shortfall
+                .split_once("because ")?
+                .1
+                .split_once('.')?
+                .0
+                .to_owned(),
+        )
     };
-    assert_eq!(unfilled(Goal::Rebalance, 103, &[]), [NodeId(103)]);
-    assert_eq!(unfilled(Goal::Rebalance, 103, &[101, 102]), []);
-    assert_eq!(unfilled(Goal::Rebalance, 101, &[]), []);
-    assert_eq!(unfilled(Goal::RebalanceBySize, 103, &[]), []);
+    let is_full = Some("broker 103 cannot take more replicas".to_owned());
+    assert_eq!(cause(Goal::Rebalance, (103, 99), &[]), is_full);
+    assert_eq!(cause(Goal::Rebalance, (103, 99), &[103]), is_full);
+    assert_eq!(
+        cause(Goal::Rebalance, (103, 79), &[]).as_deref(),
+        Some("it skips 1 partition")
+    );
+    assert_eq!(cause(Goal::Rebalance, (103, 99), &[101, 102]), None);
+    assert_eq!(cause(Goal::Rebalance, (101, 99), &[]), None);
+    assert_eq!(cause(Goal::RebalanceBySize, (103, 99), &[]), None);
 
     fence(&cluster, (103, epochs[2]));
     says(
         &remote(&cluster, "rebalance"),
         1,
-        "broker 103 could take no replicas",
+        "broker 103 cannot take more replicas",
     );
     says(
         &remote(&cluster, "rebalance --to 101,102"),

@@ -6,7 +6,7 @@ use kraftd::config::{ClientSecurity, Config, Environment, values::Values};
 
 use crate::cli::config_commands::{CONTROLLER, ConfigFile};
 
-const NOT_ASCII: &str = "has a character outside ASCII, which Java reads as ISO-8859-1. Delete it, or write it as an escape such as \\u00e9";
+const NOT_ASCII: &str = "has a character outside ASCII, which Java reads as ISO-8859-1. Replace it with its ASCII form, delete it, or write it as an escape such as \\u00e9";
 
 /// Returns the warning for the line after those of [`CONTROLLER`].
 fn not_ascii_at(column: usize) -> String {

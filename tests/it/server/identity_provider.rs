@@ -293,5 +293,7 @@ fn no_token_is_accepted_until_the_file_names_an_issuer() {
     );
     let controllers = start(&url, "sasl.oauthbearer.expected.issuer=\n", "");
     assert!(!accepts(&controllers, &key));
-    controllers.wait_for_log("no token is accepted until sasl.oauthbearer.expected.issuer is set");
+    controllers.wait_for_log(
+        "(no token is accepted, because sasl.oauthbearer.expected.issuer has no value",
+    );
 }

@@ -321,6 +321,16 @@ fn signed_claims(table: &mut Table) {
             empty_issuer,
             Refused("has no value"),
         ),
+        (
+            json!({}),
+            "sasl.oauthbearer.expected.audience=kafka",
+            Refused("issuer has no value"),
+        ),
+        (
+            json!({"aud": null}),
+            "sasl.oauthbearer.expected.issuer=idp",
+            Refused("audience has no value"),
+        ),
         (json!({"scope": "a b"}), EXPECTED, Accepted),
         (
             json!({"scope": ["a", " a"]}),

@@ -70,8 +70,8 @@ pub struct AffectedPartition<'a> {
     pub isr: &'a [NodeId],
     /// The number of replicas that would stay in sync.
     pub remaining: usize,
-    /// If it is unknown, the highest that it can be.
-    pub min_isr: usize,
+    /// `None` if it is unknown.
+    pub min_isr: Option<usize>,
     /// Whether the other brokers have too few replicas, so that waiting will not help.
     pub is_permanent: bool,
     #[serde(skip)]
@@ -233,7 +233,7 @@ impl Question<'_> {
                     return None;
                 }
                 let known = state.topics.min_isr(key.topic_id).or(self.default_min_isr);
-                // As on brokers, the minimum is at most the number of replicas.
+                // As on brokers, the minimum is at most the number of replicas. An unknown one may be that high.
                 let replicas = partition.replicas.iter().filter(is_kept).count();
                 let min_isr = known.unwrap_or(replicas).min(replicas);
                 let remaining = partition
@@ -263,7 +263,7 @@ impl Question<'_> {
                     replicas: partition.replicas,
                     isr: partition.isr,
                     remaining,
-                    min_isr,
+                    min_isr: known.map(|_| min_isr),
                     is_permanent: is_affected
                         && partition.replicas.iter().filter(stays).count() < needed,
                     is_accepted: remaining >= needed && !is_short,
