@@ -9,6 +9,7 @@ use std::{
 
 use kraftd::{
     config::Identity,
+    config::login_of,
     console::say,
     failure::{Failure, Outcome, exit_with, fail},
     inspect::{ReadError, Replica, Start},
@@ -16,8 +17,10 @@ use kraftd::{
     machine::read_with_timeout,
     metadata::{brokers::lone_replicas, health::Health, partitions::Partition},
     protocol::{NodeId, program::Program},
+    security::sasl::Mechanism,
     status::{Report, Reporter, Verdict, VoterReport, VoterState, text},
     supervisor::layout::Layout,
+    transport::PeerError,
 };
 use terminal_size::{Width, terminal_size_of};
 
@@ -209,6 +212,9 @@ fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<S
                 timeout = MAX_RESPONSE_TIMEOUT.min(2 * timeout);
             }
             let missing = match report.is_caught_up() {
+                _ if refuses_scram_user(cluster, &report) => {
+                    Some("a voter refuses the SCRAM user of this node".to_owned())
+                }
                 true => brokers
                     .first_behind(cluster, &report)?
                     .map(|id| format!("broker {id} is not running, or is not in sync")),
@@ -249,6 +255,20 @@ fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<S
         }
         thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// All voters have the same SCRAM users. If the local one refuses the user of its own file, it refuses the other
+/// voters, too. They would notice that only at their next connection.
+fn refuses_scram_user(cluster: &Cluster, report: &Report) -> bool {
+    let login = cluster
+        .node
+        .as_ref()
+        .and_then(|(_, node)| login_of(node).ok()?);
+    login.is_some_and(|it| matches!(it.mechanism, Mechanism::Scram(_)))
+        && report
+            .voters
+            .iter()
+            .any(|it| it.error == Some(PeerError::Authentication))
 }
 
 /// Watches the brokers that share a node with a voter. They restart with it, but take longer.

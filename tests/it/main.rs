@@ -15,7 +15,7 @@ mod cli {
     mod install_scripts;
     mod launcher;
     mod manual;
-    mod moves;
+    pub mod moves;
     mod plans;
     mod quickstart;
     mod recover;

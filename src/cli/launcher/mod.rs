@@ -72,6 +72,7 @@ fn perform(Call { node, action }: Call, words: &[OsString]) -> Outcome<Next> {
     if node.is_plain_broker() {
         if let Action::Start = action {
             node.old_ids().inspect(|it| complain!("{it}"));
+            node.restrict_broker();
         }
         return Ok(Next::Java);
     }

@@ -86,6 +86,11 @@ impl LaunchedNode {
         !self.is_controller && self.stored().is_ok_and(|it| it.second_id().is_none())
     }
 
+    /// Lets only the owner read the metadata that a plain broker copies.
+    pub fn restrict_broker(&self) {
+        directory::restrict_broker(&self.dir, &self.log_dirs);
+    }
+
     /// Whether Java cannot run the node before kraftd has given it back.
     pub fn is_taken(&self) -> bool {
         self.stored().map_or(true, |it| it.is_taken())

@@ -86,7 +86,8 @@ pub fn run(arguments: &Arguments) -> Outcome {
         None => recommended,
     };
     let plan = partitions::plan(situation, &listings, now_ms)?;
-    let outlook = outlook::describe(situation, &listings, &plan);
+    let outlook = outlook::describe(situation, &listings, &plan)
+        + &outlook::missing_user(situation).unwrap_or_default();
     if arguments.accept_loss_from.is_none() {
         say!("{}", instructions::choice(arguments, &histories, &outlook));
         return Ok(());

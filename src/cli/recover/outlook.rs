@@ -1,6 +1,8 @@
-//! Says what a recovery does to partitions and their messages.
+//! Says what a recovery does to partitions and their messages, and to the login of the controllers.
 
 use kraftd::{
+    config::login_of,
+    driver::{RestoredAccounts, shared::Credentials},
     metadata::{
         configs::{ResourceType, UNCLEAN_LEADER_ELECTION_ENABLE},
         restore::{Listing, Plan},
@@ -59,6 +61,23 @@ pub fn describe(situation: &Situation, listings: &[Listing], plan: &Plan) -> Str
         text += OLD_BROKERS;
     }
     text
+}
+
+/// Returns a warning if the recovered metadata lacks the SCRAM password of the controllers.
+pub fn missing_user(situation: &Situation) -> Option<String> {
+    let login = login_of(situation.identity).ok()??;
+    let mut users = RestoredAccounts::default();
+    situation
+        .best
+        .replay(|batch| users.replay_batch(&batch))
+        .ok()?;
+    Credentials::committed(users).lack(&login).then(|| {
+        format!(
+            "\nWARNING: this node logs in as {}, but the recovered metadata lacks that user, or has another password.\n\
+             The controllers would refuse each other. Before you start them, follow \"SCRAM\" in docs/SECURITY.md.\n",
+            escaped(&login.name)
+        )
+    })
 }
 
 fn by_listings(plan: &Plan) -> String {

@@ -19,7 +19,10 @@ use rustix::{
 use tracing::warn;
 
 pub use super::voter_state::{Summary, summary};
-use super::{LogError, REPLACE_DIRECTORY, bootstrap, durable, kafka, snapshot_file, voter_state};
+use super::{
+    LogError, REPLACE_DIRECTORY, bootstrap, durable, kafka, snapshot_file, voter_state,
+    zookeeper::Format,
+};
 use crate::files;
 
 /// Name of the directory below `metadata.log.dir`, the same as in Kafka.
@@ -96,8 +99,11 @@ pub fn restrict_copies(dir: &Path) {
 /// Does the same in all directories of a Java broker that is about to start. It also creates the folder of the
 /// broker's copy, which Java would leave open to all users.
 pub fn restrict_broker(metadata_log_dir: &Path, log_dirs: &[impl AsRef<Path>]) {
-    // The folder may exist. If it cannot be created, the broker says why.
-    let _created = durable::create_directory(&metadata_log_dir.join(NAME));
+    // A broker of ZooKeeper must not get this folder.
+    if let Ok(Format::Kraft(_)) = Format::of(metadata_log_dir) {
+        // It may exist. If it cannot be created, the broker says why.
+        let _created = durable::create_directory(&metadata_log_dir.join(NAME));
+    }
     let dirs = log_dirs.iter().map(AsRef::as_ref).chain([metadata_log_dir]);
     BTreeSet::from_iter(dirs)
         .into_iter()

@@ -368,7 +368,7 @@ impl fmt::Display for Failure {
             Failure::Certain(why) => f.write_str(why),
             Failure::Likely(why) => write!(
                 f,
-                "the controller would log \"{why}\", unless the quorum has newer users than this command can read on its \
+                "the controller would log \"{why}\", unless that user was created after the last record on the controller's \
                  disk. A password in a file is not enough: create the user with kafka-configs.sh. For a new cluster, \
                  format every controller with --add-scram for this user"
             ),

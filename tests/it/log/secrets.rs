@@ -81,7 +81,16 @@ fn only_the_owner_can_read_the_copies_of_a_broker_and_the_kept_logs() {
         open(second.path(), "__cluster_metadata-0"),
         open(second.path(), "orders-0"),
     );
-    directory::restrict_broker(first.path(), &[second.path()]);
+    let start_as = |meta_properties: &str| {
+        fs::write(first.path().join("meta.properties"), meta_properties).expect("writes");
+        directory::restrict_broker(first.path(), &[second.path()]);
+    };
+    start_as("version=0\nbroker.id=1\ncluster.id=a");
+    assert!(
+        !first.path().join("__cluster_metadata-0").exists(),
+        "a broker of ZooKeeper"
+    );
+    start_as("version=1\nnode.id=1\ncluster.id=a");
     let paths = [
         first.path().join("__cluster_metadata-0"),
         kept,

@@ -17,10 +17,17 @@ use kraftd::{
         messages::create_delegation_token::CreateDelegationTokenRequest,
     },
 };
-use testing::{cluster::ELECTION_TIMEOUT, limit::RunInTime, requests};
+use testing::{
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings},
+    limit::RunInTime,
+    requests,
+};
 
 use super::controllers::Controllers;
-use crate::cli::home::{kraftd, text, wait_until};
+use crate::cli::{
+    home::{kraftd, text, wait_until},
+    moves::says,
+};
 
 pub const PLAIN: &str = "sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n\
     listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\\n\
@@ -196,7 +203,7 @@ fn controllers_log_in_with_scram_after_a_full_restart() {
 
 #[test]
 fn the_password_in_the_files_is_refused_once_its_user_is_deleted() {
-    let controllers = start_with_scram("");
+    let mut controllers = start_with_scram("");
     let check = || {
         text(
             &kraftd(&["check"])
@@ -224,6 +231,52 @@ fn the_password_in_the_files_is_refused_once_its_user_is_deleted() {
         "This node logs in as admin, but the metadata has no SCRAM-SHA-512 credential",
     );
     assert!(check().contains(missing), "{}", check());
+
+    let backup = controllers.cluster.folder().join("backup");
+    let jaas = "--override=listener.name.controller.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.\
+                ScramLoginModule required username=alice password=\"alice-secret\";";
+    let taken = kraftd(&["backup", jaas])
+        .arg(&backup)
+        .arg("-c")
+        .arg(&controllers.files[0])
+        .output_in_time();
+    assert!(
+        taken.as_ref().is_ok_and(|it| it.status.success()),
+        "{taken:?}"
+    );
+    controllers.stop();
+    let said = kraftd(&["recover"])
+        .arg(&controllers.files[0])
+        .arg(&backup)
+        .output_in_time()
+        .expect("runs");
+    assert!(
+        text(&said.stdout).contains("the recovered metadata lacks that user"),
+        "{said:?}"
+    );
+}
+
+/// During an upgrade, the voters of the earlier release still accept that user, so the quorum looks well.
+#[test]
+fn a_rolling_restart_stops_at_a_voter_that_refuses_the_user_of_its_file() {
+    let mut cluster = Cluster::unformatted(&Settings::new(Kind::Kraftd, 1, 0));
+    let node = &mut cluster.controllers[0];
+    node.add_property(&format!(
+        "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT\n{SCRAM}"
+    ));
+    node.format(&cluster.cluster_id, &[]);
+    node.start();
+    wait_until("the warning", || {
+        node.log_text().contains("This node logs in as admin")
+    });
+    let said = kraftd(&["status", "--wait", "--timeout", "1s"])
+        .arg(node.properties())
+        .output_in_time();
+    says(
+        &said.expect("runs"),
+        1,
+        "a voter refuses the SCRAM user of this node",
+    );
 }
 
 /// The first controller was down when the user was deleted, and cannot learn of that while it runs alone.

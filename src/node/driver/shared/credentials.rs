@@ -7,6 +7,7 @@ use kraftd_metadata::{
     access::{scram::Scram, tokens::Tokens},
 };
 use kraftd_protocol::records::{DelegationTokenRecord, UserScramCredentialRecord};
+use kraftd_security::sasl::{Login, Mechanism, scram::Keys};
 
 use super::lock;
 use crate::driver::RestoredAccounts;
@@ -36,6 +37,27 @@ impl Credentials {
         Credentials { inner }
     }
 
+    /// Returns credentials that count as committed.
+    pub fn committed(users: RestoredAccounts) -> Credentials {
+        let inner = Mutex::new(Inner {
+            scram: users.0,
+            ..Inner::default()
+        });
+        Credentials { inner }
+    }
+
+    /// Returns whether a login is that of a SCRAM user, and no credential has its name and password. This may take
+    /// milliseconds.
+    pub fn lack(&self, login: &Login) -> bool {
+        let (Mechanism::Scram(mechanism), false) = (login.mechanism, login.is_token) else {
+            return false;
+        };
+        self.scram(mechanism.id(), &login.name).is_none_or(|it| {
+            let salted = login.password.salted(mechanism, &it.salt, it.iterations);
+            Keys::of(mechanism, &salted).stored != it.stored_key
+        })
+    }
+
     pub fn scram(&self, mechanism: i8, user: &str) -> Option<UserScramCredentialRecord> {
         let inner = lock(&self.inner);
         let users = inner.restored.as_ref().map_or(&inner.scram, |it| &it.0);
@@ -49,15 +71,6 @@ impl Credentials {
     /// Returns whether these are the committed credentials, and no longer those that the start has found.
     pub fn are_committed(&self) -> bool {
         lock(&self.inner).restored.is_none()
-    }
-
-    /// Returns credentials that count as committed.
-    pub fn committed(users: RestoredAccounts) -> Credentials {
-        let inner = Mutex::new(Inner {
-            scram: users.0,
-            ..Inner::default()
-        });
-        Credentials { inner }
     }
 
     /// Replaces the credentials with the committed ones.

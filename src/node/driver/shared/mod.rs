@@ -54,10 +54,11 @@ impl SharedState {
         if has_new_metadata {
             self.members.publish(state);
             self.quotas.publish(&state.quotas);
-        }
-        // On its way through the log, a node passes truststores and credentials that were replaced since.
-        if has_new_metadata && controller.has_caught_up() {
+            // The node may need the keystore in these settings to catch up.
             self.configs.publish(&state.configs);
+        }
+        // On its way through the log, a node passes credentials that were revoked since.
+        if has_new_metadata && controller.has_caught_up() {
             self.credentials.publish(state);
         }
     }

@@ -49,7 +49,7 @@ pub(super) enum End {
     )]
     Expired,
     #[error(
-        "user {0} logged in before this node had caught up, and the metadata has another SCRAM credential, or none"
+        "user {0} logged in before this node had caught up, and its password is not in the metadata"
     )]
     Unconfirmed(String),
     #[error(transparent)]

@@ -25,7 +25,7 @@ use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
-use tracing::info;
+use tracing::{info, warn};
 
 use super::{
     LinkContext, PeerAddress,
@@ -366,7 +366,9 @@ impl Link {
         );
         let is_new = refuses && !self.known.refuses_requests.swap(true, Ordering::Relaxed);
         let was_reachable = self.known.is_reachable.swap(false, Ordering::Relaxed);
-        if was_reachable || is_new {
+        if is_new && let Failure::Refused(_) = failure {
+            warn!("controller {} {failure}", self.address);
+        } else if was_reachable || is_new {
             info!("controller {} {failure}", self.address);
         }
         Err(failure.send_error())
