@@ -104,8 +104,9 @@ pub fn run(mut arguments: Arguments) -> Outcome {
             .iter()
             .flat_map(|it| generated_from(it.into())),
     );
-    arguments.files.extend(generated);
     let processes = running_servers::all();
+    let unidentified = arguments.unidentified(&processes);
+    arguments.files.extend(generated);
     let servers = processes.iter().filter(|process| {
         let server = process.server.as_ref();
         // `is_ours` comes second because it may read the server's file, which may be on a disk that hangs.
@@ -114,9 +115,7 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     });
     let wanted = with_quickstarts(arguments.choose(servers.collect()), &processes);
     if wanted.is_empty() {
-        processes
-            .iter()
-            .for_each(|it| arguments.report_unidentified(it));
+        unidentified.iter().for_each(|it| complain!("{it}"));
         // Kafka's script also prints this to standard output.
         say!("{NO_SERVER}");
         return Err(Failure::REPORTED);
@@ -125,6 +124,7 @@ pub fn run(mut arguments: Arguments) -> Outcome {
         signalled,
         mut failures,
     } = signal_all(&wanted, &processes, signal);
+    failures.extend(unidentified);
     if let Some(wait) = &arguments.wait {
         let timeout = duration::or_seconds(wait).unwrap_or(DEFAULT_WAIT);
         failures.extend(
@@ -253,22 +253,38 @@ impl Arguments {
         self.files.iter().any(|it| runs_from(server, it.as_ref()))
     }
 
-    /// Names a server whose file has the name of a wanted one, but lies in an unknown directory.
-    fn report_unidentified(&self, process: &Process) {
-        let mut wanted = self
+    /// Returns an error for each server that may run from a wanted file, if no other one does. Its file has the same
+    /// name, in an unknown directory.
+    fn unidentified(&self, processes: &[Process]) -> Vec<String> {
+        let servers = || {
+            processes
+                .iter()
+                .filter_map(|it| Some((it, it.server.as_ref()?)))
+        };
+        let files = self
             .files
             .iter()
             .map(Path::new)
             .chain(self.of_file.as_deref());
-        if let Some(server) = process.server.as_ref().filter(|it| it.file.is_relative())
-            && wanted.any(|it| it.file_name() == server.file.file_name())
-        {
-            complain!(
+        let unmatched =
+            Vec::from_iter(files.filter(|file| !servers().any(|(_, it)| runs_from(it, file))));
+        let may_be = |file: &Path| {
+            file.is_relative()
+                && unmatched
+                    .iter()
+                    .any(|it| it.file_name() == file.file_name())
+        };
+        let error = |(process, _): (&Process, _)| {
+            format!(
                 "{} was not stopped: its file has a relative name, and you may not see its working directory. If you mean \
                  that node, run this command as its user",
                 process.describe()
-            );
-        }
+            )
+        };
+        servers()
+            .filter(|(_, it)| may_be(&it.file))
+            .map(error)
+            .collect()
     }
 
     /// Returns the servers that the arguments select.

@@ -129,7 +129,7 @@ impl Arguments {
         cluster.target.cluster_id = cluster.id_of_node().map_err(|cause| {
             format!(
                 "cannot check that the file names the controllers of its own cluster: {cause}\nRun this command as the \
-                 user of the node, or name the controllers with --bootstrap-controller HOST:PORT."
+                 user of the node and in its working directory, or name the controllers with --bootstrap-controller HOST:PORT."
             )
         })?;
         Ok(cluster)

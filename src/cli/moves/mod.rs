@@ -38,7 +38,7 @@ use super::{
 
 pub fn drain(drain: &Drain) -> Outcome {
     let (ids, arguments) = (BTreeSet::from_iter(drain.brokers.clone()), &drain.arguments);
-    let mut session = Session::open(&arguments.session, "broker drain")?;
+    let mut session = open(arguments, "broker drain")?;
     broker_ids::check_known(session.state(), &drain.brokers)?;
     if arguments.cancel {
         return cancel::drain(&mut session, &ids);
@@ -57,12 +57,20 @@ pub fn drain(drain: &Drain) -> Outcome {
 
 pub fn rebalance(rebalance: &Rebalance) -> Outcome {
     let arguments = &rebalance.arguments;
-    let mut session = Session::open(&arguments.session, "rebalance")?;
+    let mut session = open(arguments, "rebalance")?;
     if arguments.cancel {
         return cancel::rebalance(&mut session);
     }
     let command = arguments.command(rebalance.goal());
     run(&mut session, arguments, command, Constraints::default())
+}
+
+fn open<'a>(arguments: &'a Arguments, command: &str) -> Outcome<Session<'a>> {
+    let session = &arguments.session;
+    match arguments.execute || arguments.cancel {
+        true => Session::open(session, command),
+        false => Session::with(session, session.target.cluster(command)?),
+    }
 }
 
 fn run(

@@ -68,10 +68,17 @@ pub struct Pending {
 }
 
 impl<'a> Session<'a> {
+    /// Opens the session of a command that changes the cluster.
     pub fn open(arguments: &'a Arguments, command: &str) -> Outcome<Session<'a>> {
-        let cluster = arguments
-            .target
-            .cluster_to_change(command, remote_log::TIMEOUT)?;
+        Session::with(
+            arguments,
+            arguments
+                .target
+                .cluster_to_change(command, remote_log::TIMEOUT)?,
+        )
+    }
+
+    pub fn with(arguments: &'a Arguments, cluster: target::Cluster) -> Outcome<Session<'a>> {
         Ok(Session {
             arguments,
             replica: cluster.read(Start::Newest)?,

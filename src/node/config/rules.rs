@@ -285,7 +285,7 @@ pub(super) fn warnings(
     warnings.extend(monitor_warnings(values));
     if let Err(problem) = values.java.check_complete() {
         let text = format!(
-            "{}. Until then, the launcher refuses this node",
+            "{}. Until then, the launcher refuses a controller with these options",
             problem.on_one_line()
         );
         warnings.push(Warning::new("", text));

@@ -99,15 +99,15 @@ pub fn restrict_copies(dir: &Path) {
 /// Does the same in all directories of a Java broker that is about to start. It also creates the folder of the
 /// broker's copy, which Java would leave open to all users.
 pub fn restrict_broker(metadata_log_dir: &Path, log_dirs: &[impl AsRef<Path>]) {
-    // A broker of ZooKeeper must not get this folder.
-    if let Ok(Format::Kraft(_)) = Format::of(metadata_log_dir) {
-        // It may exist. If it cannot be created, the broker says why.
+    let dirs = BTreeSet::from_iter(log_dirs.iter().map(AsRef::as_ref).chain([metadata_log_dir]));
+    // Java does not start with a second such folder, or with one in a broker of ZooKeeper.
+    if !dirs.iter().any(|it| it.join(NAME).exists())
+        && let Ok(Format::Kraft(_)) = Format::of(metadata_log_dir)
+    {
+        // If it cannot be created, the broker says why.
         let _created = durable::create_directory(&metadata_log_dir.join(NAME));
     }
-    let dirs = log_dirs.iter().map(AsRef::as_ref).chain([metadata_log_dir]);
-    BTreeSet::from_iter(dirs)
-        .into_iter()
-        .for_each(restrict_copies);
+    dirs.into_iter().for_each(restrict_copies);
 }
 
 const READ_AND_WRITE: Access = Access::READ_OK.union(Access::WRITE_OK);

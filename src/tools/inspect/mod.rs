@@ -13,7 +13,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 pub use difference::first_difference;
 use kraftd_metadata::{self as metadata, configs::MIN_INSYNC_REPLICAS};
-use kraftd_node::{config::Identity, log::meta_properties};
+use kraftd_node::{
+    config::Identity,
+    log::{LogError, meta_properties},
+};
 use kraftd_protocol::NodeId;
 pub use replica::{Progress, ReadError, Replica, Start};
 pub use since::Since;
@@ -21,9 +24,14 @@ pub use since::Since;
 /// Returns the cluster id in the directory of a node, or `None` if that is not formatted on this host.
 pub fn cluster_id_of(node: &Identity) -> Result<Option<String>, String> {
     let dir = &node.metadata_log_dir;
-    match meta_properties::read(dir).map_err(|error| error.to_string())? {
+    // The usual remedy of such an error is for a node that starts.
+    let cause = |error| match error {
+        LogError::Io { path, source, .. } => format!("cannot read {}: {source}", path.display()),
+        other => other.to_string(),
+    };
+    match meta_properties::read(dir).map_err(cause)? {
         None if dir.is_relative() => Err(format!(
-            "{} is a relative path, and has no node from here",
+            "{} is a relative path, and has no meta.properties here",
             dir.display()
         )),
         stored => Ok(stored.map(|it| it.cluster_id)),

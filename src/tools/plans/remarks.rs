@@ -189,24 +189,42 @@ fn takers(state: &State, constraints: &Constraints) -> Vec<NodeId> {
 
 /// Says why a rebalance misses its goal, if it does. `state` is that from before its moves.
 pub fn shortfall(state: &State, proposal: &Proposal) -> Option<String> {
-    use UnmovableReason::{NoSpace, Offline, UnknownSize};
     if !proposal.command.goal.is_rebalance() {
         return None;
     }
     let unfilled = unfilled(state, proposal);
-    let skipped = proposal.plan.skipped.iter();
-    let cause = match skipped
-        .filter(|(_, why)| matches!(why, NoSpace | Offline | UnknownSize))
-        .count()
-    {
-        _ if !unfilled.is_empty() => format!("{} cannot take more replicas", brokers(unfilled)),
-        0 => return None,
-        count => format!("it skips {}", counted(count, "partition")),
-    };
-    Some(format!(
-        "This rebalance misses its goal, because {cause}. Start or unregister the brokers that are down, \
-         make space, or raise --max-disk-use. Then run the command again. Or narrow it with --to or --topic."
-    ))
+    let mut lines = Vec::from_iter((!unfilled.is_empty()).then(|| {
+        format!(
+            "No more replicas can go to {}. Start a broker that is down, and make space on one that is full. To leave a \
+             broker out, name only the others in --to.",
+            brokers(unfilled)
+        )
+    }));
+    for (reason, cause) in [
+        (
+            UnmovableReason::NoSpace,
+            "for lack of space. Make space, or raise --max-disk-use",
+        ),
+        (
+            UnmovableReason::UnknownSize,
+            "of unknown size. Make sure that this machine reaches all brokers",
+        ),
+        (
+            UnmovableReason::Offline,
+            "without a leader. Follow `kraftd status`, or choose other topics with --topic",
+        ),
+    ] {
+        let count = proposal
+            .plan
+            .skipped
+            .iter()
+            .filter(|(_, why)| *why == reason)
+            .count();
+        lines.extend(
+            (count > 0).then(|| format!("The plan skips {} {cause}.", counted(count, "partition"))),
+        );
+    }
+    (!lines.is_empty()).then(|| format!("This rebalance misses its goal.\n{}", lines.join("\n")))
 }
 
 /// Returns the brokers that have less than their share and can take nothing, unless the operator has excluded them.

@@ -310,21 +310,14 @@ fn a_rebalance_misses_its_goal_if_a_broker_cannot_take_its_share() {
             constraints,
         );
         let shortfall = remarks::shortfall(&state, &proposal.expect("a plan"))?;
-        Some(
-            shortfall
-                .split_once("because ")?
-                .1
-                .split_once('.')?
-                .0
-                .to_owned(),
-        )
+        Some(shortfall.lines().nth(1)?.split_once('.')?.0.to_owned())
     };
-    let is_full = Some("broker 103 cannot take more replicas".to_owned());
+    let is_full = Some("No more replicas can go to broker 103".to_owned());
     assert_eq!(cause(Goal::Rebalance, (103, 99), &[]), is_full);
     assert_eq!(cause(Goal::Rebalance, (103, 99), &[103]), is_full);
     assert_eq!(
         cause(Goal::Rebalance, (103, 79), &[]).as_deref(),
-        Some("it skips 1 partition")
+        Some("The plan skips 1 partition for lack of space")
     );
     assert_eq!(cause(Goal::Rebalance, (103, 99), &[101, 102]), None);
     assert_eq!(cause(Goal::Rebalance, (101, 99), &[]), None);
@@ -334,7 +327,7 @@ fn a_rebalance_misses_its_goal_if_a_broker_cannot_take_its_share() {
     says(
         &remote(&cluster, "rebalance"),
         1,
-        "broker 103 cannot take more replicas",
+        "No more replicas can go to broker 103",
     );
     says(
         &remote(&cluster, "rebalance --to 101,102"),

@@ -85,17 +85,18 @@ fn only_the_owner_can_read_the_copies_of_a_broker_and_the_kept_logs() {
         fs::write(first.path().join("meta.properties"), meta_properties).expect("writes");
         directory::restrict_broker(first.path(), &[second.path()]);
     };
-    start_as("version=0\nbroker.id=1\ncluster.id=a");
-    assert!(
-        !first.path().join("__cluster_metadata-0").exists(),
-        "a broker of ZooKeeper"
+    let own = first.path().join("__cluster_metadata-0");
+    let kraft = "version=1\nnode.id=1\ncluster.id=a";
+    start_as(kraft);
+    assert!(!own.exists(), "the folder is in another directory");
+    assert_eq!(
+        [&kept, &old, &partition].map(|it| mode(it)),
+        [0o700, 0o700, 0o755]
     );
-    start_as("version=1\nnode.id=1\ncluster.id=a");
-    let paths = [
-        first.path().join("__cluster_metadata-0"),
-        kept,
-        old,
-        partition,
-    ];
-    assert_eq!(paths.map(|it| mode(&it)), [0o700, 0o700, 0o700, 0o755]);
+
+    fs::remove_dir(old).expect("removes");
+    start_as("version=0\nbroker.id=1\ncluster.id=a");
+    assert!(!own.exists(), "a broker of ZooKeeper");
+    start_as(kraft);
+    assert_eq!(mode(&own), 0o700);
 }

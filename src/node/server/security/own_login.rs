@@ -24,7 +24,7 @@ pub(crate) async fn watch_own_login(login: Arc<Login>, credentials: Arc<Credenti
                 "This node logs in as {user}, but the metadata has no {mechanism} credential with that name and \
                  password. The controllers refuse its new connections. Correct its file and restart it, or create the \
                  credential before you stop any node: kafka-configs.sh --bootstrap-server HOST:PORT --alter --user {} \
-                 --add-config '{mechanism}=[password=PASSWORD]'. If that cannot work any more, follow \"SCRAM\" in \
+                 --add-config '{mechanism}=[password=PASSWORD]'. If the quorum is down, follow \"SCRAM\" in \
                  docs/SECURITY.md.",
                 shell_word(&login.name)
             ),
