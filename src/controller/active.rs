@@ -406,8 +406,8 @@ impl Controller {
         }
     }
 
-    /// Passes all batches to raft. Must be called before an input for which raft may append new voters, because the
-    /// offsets of these batches are already determined.
+    /// Passes all batches to raft. Must be called before new voters are appended, because the offsets of these
+    /// batches are already determined.
     pub(super) fn append_waiting(&mut self, now: Now) {
         if let Some(active) = &mut self.active {
             active.accumulator.hurry(now);

@@ -2,10 +2,7 @@
 
 use kraftd_base::time::Now;
 use kraftd_metadata::{ApiError, State, brokers::detection};
-use kraftd_protocol::{
-    ErrorCode,
-    api::{ApiKey, Request},
-};
+use kraftd_protocol::{ErrorCode, api::Request};
 
 use super::{
     Controller,
@@ -47,13 +44,6 @@ impl Controller {
                 let version = reply_to.api_version;
 
                 log_voter_change(&caller.sender, &request);
-                // Append the waiting batches first. Otherwise a VotersRecord would take their offsets.
-                if let ApiKey::ADD_RAFT_VOTER
-                | ApiKey::REMOVE_RAFT_VOTER
-                | ApiKey::UPDATE_RAFT_VOTER = request.api_key()
-                {
-                    self.append_waiting(now);
-                }
 
                 // Raft does not know the brokers. So note here that this one fetches, and whether it has partitions.
                 if let Request::Fetch(fetch) = &request {

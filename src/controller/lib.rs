@@ -57,7 +57,7 @@ use kraftd_metadata::{
 };
 use kraftd_protocol::{
     BrokerEpoch, Epoch, ErrorCode, NodeId, Offset,
-    api::{ApiKey, Request, Response},
+    api::{Request, Response},
     messages::controller_registration,
     record_batch::RecordBatch,
 };
@@ -209,15 +209,7 @@ impl Controller {
         outcome: Result<Response, SendError>,
     ) {
         match id {
-            RequestId::Raft(id) => {
-                // The leader adds a voter that has answered both.
-                if let Ok(response) = &outcome
-                    && let ApiKey::API_VERSIONS | ApiKey::BEGIN_QUORUM_EPOCH = response.api_key()
-                {
-                    self.append_waiting(now);
-                }
-                self.raft.on_response(now, from, id, outcome);
-            }
+            RequestId::Raft(id) => self.raft.on_response(now, from, id, outcome),
             RequestId::Registration(id) => {
                 if let Some(problem) = self.registration.on_response(now, id, outcome)
                     && let Some(from) = from.node()
@@ -423,6 +415,10 @@ impl Controller {
 impl Controller {
     /// Handles everything that follows from the last input, until nothing is left to do.
     fn settle(&mut self, now: Now) {
+        if self.raft.has_next_voters() {
+            self.append_waiting(now);
+            self.raft.append_next_voters(now);
+        }
         self.drain_raft(now);
         self.replay_committed(now);
         if !self.has_caught_up() {

@@ -254,7 +254,7 @@ impl Raft {
         if let Role::Leader(leader) = &mut self.role {
             leader.last_begin_ack.insert(from, now.time);
         }
-        self.complete_addition(now, from);
+        self.complete_addition(from);
         self.go_last_if_stalled(now);
         if let Some(partition) = response.topics.iter().flat_map(|it| &it.partitions).next() {
             self.on_report(now, from, &partition.unknown_tagged_fields);

@@ -10,7 +10,7 @@ use super::{
     identity::Fetchers,
     progress::Progress,
     slow_leader::SpeedTest,
-    voters::{Change, NewAddress, majority},
+    voters::{Change, NewAddress, VoterSet, majority},
 };
 
 /// The role of a voter in the current epoch (`org.apache.kafka.raft.EpochState`).
@@ -151,6 +151,8 @@ pub struct Leader {
     pub(super) last_begin_ack: BTreeMap<NodeId, Time>,
     /// The change of the voters for which this leader waits.
     pub(super) change: Option<Change>,
+    /// The voters that wait for their place in the log.
+    pub(super) next_voters: Option<VoterSet>,
     pub(super) new_addresses: BTreeMap<NodeId, NewAddress>,
     /// For each broker with partitions and an empty log: the offset that its first snapshot must reach.
     pub(super) snapshot_floors: BTreeMap<NodeId, Offset>,

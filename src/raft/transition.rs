@@ -267,6 +267,7 @@ impl Raft {
             last_disk_progress: now.time,
             last_begin_ack: Default::default(),
             change: None,
+            next_voters: None,
             new_addresses: Default::default(),
             snapshot_floors: Default::default(),
             withheld_from: Default::default(),

@@ -191,8 +191,8 @@ impl Raft {
         self.send(from, Purpose::Announce(None), question);
     }
 
-    /// Appends the new voter if this is its answer that it is the replica which the leader asked for.
-    pub(crate) fn complete_addition(&mut self, now: Now, from: NodeId) {
+    /// Adds the new voter if this is its answer that it is the replica which the leader asked for.
+    pub(crate) fn complete_addition(&mut self, from: NodeId) {
         if let Some(joining) = self.joining(from).cloned()
             && let Some(kraft_versions) = joining.kraft_versions
         {
@@ -201,8 +201,7 @@ impl Raft {
                 endpoints: joining.endpoints,
                 kraft_versions,
             };
-            let voters = self.voters().with(from, voter);
-            self.append_voters(now, &voters);
+            self.set_next_voters(self.voters().with(from, voter));
         }
     }
 

@@ -96,17 +96,37 @@ impl Raft {
         }
     }
 
-    /// Appends the new voters, which count from now on.
-    pub(super) fn append_voters(&mut self, now: Now, voters: &VoterSet) {
+    /// Keeps new voters for [`Raft::append_next_voters`]. The caller of raft may have given the next offsets to its own
+    /// records, so raft does not append the voters by itself.
+    pub(super) fn set_next_voters(&mut self, voters: VoterSet) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.next_voters = Some(voters);
+        }
+    }
+
+    /// Returns whether [`Raft::append_next_voters`] would append a record.
+    pub fn has_next_voters(&self) -> bool {
+        self.role
+            .as_leader()
+            .is_some_and(|it| it.next_voters.is_some())
+    }
+
+    /// Appends the voters that the last input has decided on, if there are any. They count from now on. Must be called
+    /// after each input, when the caller has appended all its own batches.
+    pub fn append_next_voters(&mut self, now: Now) {
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        let Some(voters) = leader.next_voters.take() else {
+            return;
+        };
         let record = ControlRecord::KRaftVoters(voters.to_record());
         let (base, epoch) = (self.log.end, self.state.epoch);
         let batch = RecordBatch::of_control_records(base, epoch, now.wall_clock_ms, [&record]);
         let batch = batch.expect("a voter set has a fixed form");
         let end = batch.end_offset();
         let mut answered = None;
-        if let Role::Leader(leader) = &mut self.role
-            && let Some(change) = &mut leader.change
-        {
+        if let Some(change) = &mut leader.change {
             change.end = Some(end);
             change.joining = None;
             answered = change.asker.take_if(|asker| !asker.when_committed);

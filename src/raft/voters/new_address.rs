@@ -111,7 +111,7 @@ impl Raft {
             && voters.has(ReplicaKey { id, directory_id })
             && voters.other_at(id, &voter.endpoints).is_none()
         {
-            self.append_voters(now, &voters.with(id, voter));
+            self.set_next_voters(voters.with(id, voter));
         }
     }
 }

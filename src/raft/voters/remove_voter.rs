@@ -59,7 +59,7 @@ impl Raft {
             return Err((ErrorCode::REQUEST_TIMED_OUT, message));
         }
         self.begin_change(now, asker, None);
-        self.append_voters(now, &rest);
+        self.set_next_voters(rest);
         Ok(())
     }
 

@@ -121,7 +121,7 @@ impl Raft {
             self.try_new_address(now, key.id, voter);
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
-        self.append_voters(now, &voters.with(key.id, voter));
+        self.set_next_voters(voters.with(key.id, voter));
         Ok(())
     }
 }

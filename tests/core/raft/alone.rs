@@ -127,6 +127,7 @@ fn ask(raft: &mut Raft, version: i16, request: Request) -> Response {
 fn ask_on(listener: &str, raft: &mut Raft, version: i16, request: Request) -> Response {
     Outbox::of(raft);
     raft.on_request(at(0), Token(7), version, listener, request);
+    raft.append_next_voters(at(0));
     let responses = Outbox::of(raft).responses;
     responses.into_iter().next().expect("an answer")
 }

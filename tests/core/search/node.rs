@@ -333,7 +333,9 @@ impl Quorum {
     ) -> Result<usize, String> {
         let node = self.node(id);
         let now = node.now();
-        input(node.raft.as_mut().expect(RUNS), now);
+        let raft = node.raft.as_mut().expect(RUNS);
+        input(raft, now);
+        raft.append_next_voters(now);
         let (mut saves, mut saves_before) = (0, 0);
         while let Some(effect) = self.node(id).raft.as_mut().expect(RUNS).next_effect() {
             if dies_after == Some(saves) {

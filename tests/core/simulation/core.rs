@@ -185,7 +185,10 @@ impl Core {
 
     pub fn next_effect(&mut self, now: Now) -> Option<Effect> {
         match self {
-            Core::Raft(raft) => raft.next_effect().map(Into::into),
+            Core::Raft(raft) => {
+                raft.append_next_voters(now);
+                raft.next_effect().map(Into::into)
+            }
             Core::Controller(driver) => driver.next_effect(now),
         }
     }

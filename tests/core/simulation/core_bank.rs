@@ -360,6 +360,16 @@ fn finds_a_follower_that_blames_the_leader_for_its_disk() {
 
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_new_address_that_takes_the_offset_of_a_waiting_record() {
+    finds(
+        "AddressTakesOffset",
+        "no gaps and no overlaps",
+        Plan::with_new_addresses,
+    );
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_slow_leader_that_has_no_faster_successor() {
     finds("SpeedNotTested", "was replaced", lasting);
 }

@@ -64,6 +64,8 @@ pub enum Mark {
     /// Only if the voters are in the log.
     VoterRemoved,
     VoterReplaced,
+    /// A node has started with a log that has a new address of a voter.
+    AddressChanged,
     LogRotted,
     WriteMisdirected,
     TailLost,

@@ -46,6 +46,8 @@ pub struct Plan {
     pub controllers: bool,
     /// The voters are in the log, and not in the configuration.
     pub voters_in_log: bool,
+    /// Each start of a node advertises another host name. All of them lead to that node.
+    pub new_addresses: bool,
     pub election_timeout_ms: u64,
     pub fetch_timeout_ms: u64,
     pub request_timeout_ms: u64,
@@ -147,6 +149,7 @@ impl Plan {
             seed,
             controllers: false,
             voters_in_log: false,
+            new_addresses: false,
             nodes: [1, 3, 3, 3, 3, 5, 5][rng.random_range(0..7)],
             election_timeout_ms,
             fetch_timeout_ms: election_timeout_ms * rng.random_range(1..=3),

@@ -101,6 +101,10 @@ impl World {
     fn options(&self, id: NodeId, file: File) -> controller::Options {
         let plan = &self.plan;
         let voters = self.node_ids().into_iter().map(|id| (id, endpoint(id)));
+        let mut advertised = endpoint(id);
+        if plan.new_addresses {
+            advertised.host += &format!("-{}", self.nodes[&id].life);
+        }
         let mut bootstrap = metadata::activation::default_bootstrap(plan.metadata_version);
         let setting = |number| ConfigRecord {
             resource_type: ResourceType::GROUP.0,
@@ -115,7 +119,7 @@ impl World {
                 node_id: id,
                 directory_id: self.nodes[&id].directory_id,
                 cluster_id: CLUSTER_ID.to_owned(),
-                advertised: endpoint(id),
+                advertised: advertised.clone(),
                 further_endpoints: Vec::new(),
                 election_timeout_ms: plan.election_timeout_ms,
                 fetch_timeout_ms: plan.fetch_timeout_ms,
@@ -145,7 +149,7 @@ impl World {
             },
             listeners: vec![Listener {
                 name: "CONTROLLER".to_owned(),
-                host: endpoint(id).host,
+                host: advertised.host,
                 port: 9093,
                 ..Default::default()
             }],

@@ -12,7 +12,10 @@ use kraftd::{
     raft::{Raft, Token},
 };
 use rand::{Rng, seq::IteratorRandom};
-use testing::{memory_log::MemoryLog, voters::first_voters};
+use testing::{
+    memory_log::MemoryLog,
+    voters::{endpoint, first_voters},
+};
 
 use crate::simulation::{
     assert_reached,
@@ -45,7 +48,25 @@ fn voters_in_the_log_survive_every_seed() {
     assert_reached(&coverage, seeds, SEEDS, Mark::OF_VOTERS_IN_LOG, &others);
 }
 
+/// The leader writes a new address in answer to a vote, at any moment between the writes of administrators.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn voters_that_change_their_addresses_survive_every_seed() {
+    let seeds = seeds(SEEDS);
+    let test = "voters::voters_that_change_their_addresses_survive_every_seed";
+    let coverage = run_seeds(test, seeds.clone(), Plan::with_new_addresses);
+    let others = [Fault::Snapshot, Fault::Stranger, Fault::SwapDisks];
+    assert_reached(&coverage, seeds, SEEDS, &[Mark::AddressChanged], &others);
+}
+
 impl Plan {
+    pub fn with_new_addresses(seed: u64) -> Plan {
+        Plan {
+            new_addresses: true,
+            ..Plan::with_controllers(seed).with_voters_in_log()
+        }
+    }
+
     /// Returns the plan with controllers that keep their voters in the log.
     pub fn with_voters_in_log(self) -> Plan {
         // Voters in the log follow candidates that they do not know, so strangers may change their state.
@@ -89,6 +110,15 @@ fn newest_voters(node: &Node) -> Vec<ReplicaKey> {
             directory_id: voter.voter_directory_id,
         })
         .collect()
+}
+
+/// Whether the log of a node has another address for a voter than its first one.
+fn has_new_address(node: &Node) -> bool {
+    let records = node.disk.log.clone().recover().voters;
+    records.iter().any(|(_, record)| {
+        matches!(record, ControlRecord::KRaftVoters(record)
+            if record.voters.iter().any(|it| it.endpoints[0].host != endpoint(it.voter_id).host))
+    })
 }
 
 impl World {
@@ -139,6 +169,9 @@ impl World {
         if before.is_some() && before != now {
             self.coverage.reach(Mark::VoterReplaced);
             self.checker.forget_votes_of(id);
+        }
+        if self.plan.new_addresses && has_new_address(&self.nodes[&id]) {
+            self.coverage.reach(Mark::AddressChanged);
         }
     }
 

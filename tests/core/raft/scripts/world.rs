@@ -311,7 +311,10 @@ impl World {
         let node = self.nodes.get_mut(&id).expect("a voter of the script");
         if let Some(raft) = &mut node.raft {
             let was_leader = raft.is_leader();
-            tracing::dispatcher::with_default(&dispatch, || input(raft, now));
+            tracing::dispatcher::with_default(&dispatch, || {
+                input(raft, now);
+                raft.append_next_voters(now);
+            });
             if self.awaits_leader && !was_leader && raft.is_leader() {
                 self.awaits_leader = false;
                 let links = self.links().into_iter();
