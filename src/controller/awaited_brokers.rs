@@ -23,7 +23,8 @@ impl Controller {
     pub(super) fn note_fetch(&mut self, now: Now, id: NodeId) {
         let brokers = &self.replayed.state().brokers;
         if let Some(sessions) = self.active.as_mut().map(|it| &mut it.leader.sessions) {
-            sessions.on_fetch(now.time, self.raft.is_only_voter());
+            let timeout_ms = self.options.metadata.session_timeout_ms;
+            sessions.on_fetch(now.time, timeout_ms, self.raft.is_only_voter());
             if sessions.first.awaits_any()
                 && let Some(broker) = brokers.get(id)
             {

@@ -15,10 +15,26 @@ const PAUSE_MS: u64 = 1_000;
 /// reach.
 const MAX_GAP: Duration = Duration::from_secs(1);
 
+/// The last heartbeat of a session.
+#[derive(Clone, Copy)]
+struct Contact {
+    at: Time,
+    /// That time, plus the later time that does not count against the session.
+    counts_from: Time,
+}
+
+impl Contact {
+    fn new(at: Time) -> Contact {
+        Contact {
+            at,
+            counts_from: at,
+        }
+    }
+}
+
 #[derive(Default)]
 pub struct Sessions {
-    /// The time of the last heartbeat of each session, plus the later time that does not count against the session.
-    contacts: BTreeMap<Session, Time>,
+    contacts: BTreeMap<Session, Contact>,
     /// The sessions that began with the activation of this leader, and have had no heartbeat since.
     pub first: FirstSessions,
     /// When the last of those brokers has sent its first heartbeat.
@@ -38,7 +54,9 @@ impl Sessions {
     pub fn activate(brokers: &Brokers, now: Time) -> Sessions {
         let unfenced = brokers.iter().filter(|(_, broker)| !broker.fenced);
         Sessions {
-            contacts: unfenced.map(|(id, it)| ((id, it.epoch), now)).collect(),
+            contacts: unfenced
+                .map(|(id, it)| ((id, it.epoch), Contact::new(now)))
+                .collect(),
             first: FirstSessions::default(),
             last_arrival: None,
             unconfirmed: brokers.iter().map(|(id, it)| (id, it.epoch)).collect(),
@@ -50,8 +68,8 @@ impl Sessions {
 
     /// Records a heartbeat that arrived at `at`, whether or not it has been processed yet.
     pub fn on_contact(&mut self, session: Session, at: Time) {
-        let last = self.contacts.entry(session).or_insert(at);
-        *last = (*last).max(at);
+        let last = self.contacts.entry(session).or_insert(Contact::new(at));
+        (last.at, last.counts_from) = (last.at.max(at), last.counts_from.max(at));
         if self.first.end(session) {
             self.last_arrival = self.last_arrival.max(Some(at));
         }
@@ -85,20 +103,24 @@ impl Sessions {
 
     /// Records a Fetch of a voter or a broker. If it ends a gap in all fetches, this controller was out of reach, and
     /// that time counts against no session: TCP backs off, so a broker may get through long after the first voter.
+    /// Once a session has gained half a timeout that way, further gaps count. Otherwise a leader that stalls again and
+    /// again would never fence a broker.
     ///
-    /// The only voter cannot know this: it also gets no Fetch if all brokers are dead.
-    pub fn on_fetch(&mut self, now: Time, is_only_voter: bool) {
+    /// The only voter cannot know of a gap: it also gets no Fetch if all brokers are dead.
+    pub fn on_fetch(&mut self, now: Time, timeout_ms: u64, is_only_voter: bool) {
         let gap = now - self.last_fetch.replace(now).unwrap_or(now);
         if gap > MAX_GAP && !is_only_voter {
             for last in self.contacts.values_mut() {
-                *last = now.min(*last + gap);
+                if last.counts_from.ms_since(last.at) < timeout_ms / 2 {
+                    last.counts_from = now.min(last.counts_from + gap);
+                }
             }
         }
     }
 
     /// Returns the time from which the timeout of a session counts, unless the session has ended.
     pub fn last_contact(&self, session: Session) -> Option<Time> {
-        self.contacts.get(&session).copied()
+        self.contacts.get(&session).map(|it| it.counts_from)
     }
 
     /// Whether less than `timeout_ms` counts against a session.
@@ -118,7 +140,9 @@ impl Sessions {
     pub fn on_awake(&mut self, now: Time, timeout_ms: u64) {
         let last_check = self.last_check.replace(now).unwrap_or(now);
         if now.ms_since(last_check) > timeout_ms / 2 {
-            self.contacts.values_mut().for_each(|last| *last = now);
+            self.contacts
+                .values_mut()
+                .for_each(|last| *last = Contact::new(now));
         }
         if now.ms_since(last_check) > timeout_ms / CHECKS_PER_SESSION + PAUSE_MS {
             self.paused_at = Some(now);
@@ -132,11 +156,13 @@ impl Sessions {
             .last_arrival
             .is_some_and(|at| now.ms_since(at) < timeout_ms / CHECKS_PER_SESSION);
         let expired = self.contacts.iter().filter(|(session, last)| {
-            now.ms_since(**last) >= timeout_ms
+            now.ms_since(last.counts_from) >= timeout_ms
                 && !self.first.extends(**session, now, timeout_ms)
                 && !(are_arriving && self.first.awaits(**session))
         });
-        expired.min_by_key(|(_, last)| **last).map(|(it, _)| *it)
+        expired
+            .min_by_key(|(_, last)| last.counts_from)
+            .map(|(it, _)| *it)
     }
 
     pub fn end(&mut self, session: Session) {

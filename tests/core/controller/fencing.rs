@@ -166,6 +166,18 @@ fn repeated_outages_do_not_keep_a_silent_broker_unfenced() {
 }
 
 #[test]
+fn a_leader_that_is_nearly_always_out_of_reach_fences_a_silent_broker() {
+    let mut quorum = patient_quorum(3);
+    let silent = Broker::start(11, &mut quorum);
+    // These are 18 s, of which less than 4 s have fetches.
+    for _ in 0..8 {
+        stall_followers(&mut quorum, 2_000, &[]);
+        quorum.run_for(250);
+    }
+    assert!(is_fenced(&mut quorum, &silent));
+}
+
+#[test]
 fn the_only_voter_takes_no_dead_broker_for_an_outage() {
     let mut quorum = patient_quorum(1);
     let restarted = Broker::start(11, &mut quorum);
