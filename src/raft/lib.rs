@@ -395,9 +395,9 @@ impl Raft {
         let served_end = self.served_end();
         self.durable_end = self.durable_end.max(end);
         self.on_response_stored(now);
-        match &mut self.role {
-            Role::Leader(leader) => {
-                leader.last_disk_progress = now.time;
+        match &self.role {
+            Role::Leader(_) => {
+                self.note_disk_progress(now);
                 self.raise_high_watermark(now);
                 if self.served_end() > served_end {
                     self.wake_parked_fetches(now);
@@ -419,7 +419,9 @@ impl Raft {
     pub fn append(&mut self, now: Now, batch: RecordBatch) {
         assert!(self.is_leader(), "only a leader appends");
         assert_eq!(batch.epoch(), self.state.epoch, "the batch is of our epoch");
-        self.note_disk_idle(now);
+        if self.durable_end == self.log.end {
+            self.note_disk_progress(now);
+        }
         let is_control = batch.is_control();
         self.push_append(batch);
         if is_control {

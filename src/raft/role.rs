@@ -147,6 +147,8 @@ pub struct Leader {
     pub(super) announced: bool,
     /// When this node's disk last completed a write, or had nothing left to write.
     pub(super) last_disk_progress: Time,
+    /// The same, without the slow writes that the followers have overtaken.
+    pub(super) disk_kept_up_at: Time,
     /// When each voter last answered BeginQuorumEpoch.
     pub(super) last_begin_ack: BTreeMap<NodeId, Time>,
     /// The change of the voters for which this leader waits.

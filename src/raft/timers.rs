@@ -14,6 +14,9 @@ use super::{
 /// `LeaderState`).
 const CHECK_QUORUM_FACTOR: (u64, u64) = (3, 2);
 
+/// A leader resigns if its disk has not kept up with the followers for this many fetch timeouts.
+const SLOW_DISK_FOR: u64 = 5;
+
 /// For this many fetch timeouts, a voter that has stalled as a leader stands for election after the others. Otherwise
 /// two broken voters of five could take turns for ever. Smaller quorums need no such delay.
 const GOES_LAST_FOR: u64 = 30;
@@ -102,23 +105,29 @@ impl Raft {
         }
     }
 
-    /// Returns when a leader resigns because its disk has stalled. The other voters can commit records without
-    /// this disk. But the records that it has not written pile up in memory, and nothing would report the
-    /// problem.
+    /// Returns when a leader resigns because its disk has stalled, or stays slow. The other voters can commit records
+    /// without this disk. But the records that it has not written pile up in memory, and replicas that need older
+    /// records wait for it.
     fn disk_lost_at(&self) -> Option<Time> {
         let behind = !self.is_only_voter() && self.durable_end < self.log.end;
         let leader = self.role.as_leader().filter(|_| behind)?;
-        Some(leader.last_disk_progress.plus_ms(self.check_quorum_ms()))
+        let stalled_at = leader.last_disk_progress.plus_ms(self.check_quorum_ms());
+        let slow_ms = SLOW_DISK_FOR * self.options.fetch_timeout_ms;
+        Some(stalled_at.min(leader.disk_kept_up_at.plus_ms(slow_ms)))
     }
 
-    /// Restarts the timeout of the leader's disk if the disk has nothing left to write. Called before an
-    /// append.
-    pub(super) fn note_disk_idle(&mut self, now: Now) {
-        if let Role::Leader(leader) = &mut self.role
-            && self.durable_end == self.log.end
-        {
-            leader.last_disk_progress = now.time;
+    /// Takes note that a leader's disk has completed a write, or is idle.
+    pub(super) fn note_disk_progress(&mut self, now: Now) {
+        let Role::Leader(leader) = &mut self.role else {
+            return;
+        };
+        // The followers have then fetched and synced later records during this one write, so their disks are faster.
+        let is_overtaken = self.high_watermark > Some(self.durable_end);
+        let took_ms = now.time.ms_since(leader.last_disk_progress);
+        if !is_overtaken || took_ms <= self.options.fetch_timeout_ms / 2 {
+            leader.disk_kept_up_at = now.time;
         }
+        leader.last_disk_progress = now.time;
     }
 
     pub(super) fn others(&self) -> Vec<NodeId> {

@@ -265,6 +265,7 @@ impl Raft {
             progress: Progress::new(self.voters(), self.own_key(), now),
             announced: false,
             last_disk_progress: now.time,
+            disk_kept_up_at: now.time,
             last_begin_ack: Default::default(),
             change: None,
             next_voters: None,

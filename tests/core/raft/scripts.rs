@@ -288,6 +288,8 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
         "sync" => nodes(command.words()?)
             .into_iter()
             .for_each(|id| world.sync(id)),
+        // sync-one 1: a sync ends that began when only the next record was written.
+        "sync-one" => world.sync_one(node(command)?),
         // resume 1 2: these disks no longer stall.
         "resume" => nodes(command.words()?)
             .into_iter()

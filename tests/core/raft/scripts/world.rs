@@ -402,6 +402,14 @@ impl World {
         self.on_done(id, synced);
     }
 
+    pub fn sync_one(&mut self, id: NodeId) {
+        let synced = self.node(id).disk.run(Task::Sync);
+        synced.expect("a disk in memory");
+        self.with(id, |raft, now| {
+            raft.on_durable(now, raft.durable_end().plus(1))
+        });
+    }
+
     pub fn propose(&mut self, id: NodeId, value: &str) -> Result<(), String> {
         let record = MetadataRecord::from(FeatureLevelRecord {
             name: value.to_owned(),
