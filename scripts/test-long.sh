@@ -35,7 +35,7 @@ with_seeds() {
 simulation() {
     with_seeds 300 raft_survives controllers_survive moves_survive
     with_seeds 2000 metadata::planner
-    with_seeds 1000 taken_for_dead hiccups a_far_and_slow_leader
+    with_seeds 1000 taken_for_dead hiccups a_far_and_slow_leader every_input_meets
     with_seeds 10000 lasting_faults
     with_seeds 40 voters_in_the_log_survive
     with_seeds 2 under_overload same_seed

@@ -229,12 +229,6 @@ impl Controller {
         self.settle(now);
     }
 
-    /// See [`Raft::on_slow_response`].
-    pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {
-        self.raft.on_slow_response(now, peer, bytes);
-        self.settle(now);
-    }
-
     /// Records that a heartbeat of this broker arrived at `at`. Must be called before the heartbeat waits in any
     /// queue, so that a busy controller does not take a live broker for dead (`BrokerHeartbeatTracker`). If
     /// [`metadata::brokers::heartbeats::steady`] has answered the heartbeat, so that the controller will not handle
@@ -391,6 +385,11 @@ impl Controller {
         self.active.is_some()
     }
 
+    /// Returns whether records have their offsets, but wait to be appended.
+    pub fn has_staged_writes(&self) -> bool {
+        self.active.as_ref().is_some_and(Active::lingers)
+    }
+
     /// Returns whether this controller needs only a moment for a step of replication: a Fetch, a response with at most
     /// [`MAX_QUICK_REPLAY_BYTES`] of records, or a completed sync. Otherwise the step may make it replay much, or
     /// activate it.
@@ -444,7 +443,7 @@ impl Controller {
         if let Some(active) = &mut self.active {
             self.effects.extend(active.ask_to_resume(now));
         }
-        let lingers = self.active.as_ref().is_some_and(Active::lingers);
+        let lingers = self.has_staged_writes();
         self.recorder.settled(now, &self.raft, lingers);
     }
 

@@ -11,7 +11,7 @@ use kraftd_protocol::{
 use super::{
     Endpoint, Peer, Purpose, Raft, RequestId, SendError,
     identity::{Doubt, Message, Refusal, Verdict, report::Problem},
-    role::{LeaderLoss, Role},
+    role::LeaderLoss,
 };
 
 /// The first and the longest pause between two checks of the leader. A dying process may accept one connection before
@@ -34,8 +34,8 @@ impl Raft {
         {
             ballots.on_request_ended(voter);
         }
-        if let (Purpose::Replicate, Role::Follower(follower)) = (purpose, &mut self.role) {
-            follower.received_bytes = 0;
+        if let (Purpose::Replicate, Err(SendError::TimedOut)) = (purpose, &outcome) {
+            self.response_size.on_timeout();
         }
 
         // A stranger may answer at a voter's address. So judge the peer before its epoch is believed.
@@ -160,12 +160,12 @@ impl Raft {
             {
                 self.on_not_leading(now, from);
             }
-            (Purpose::Announce(asked), Response::BeginQuorumEpoch(it)) => {
+            (Purpose::Announce(asked), Response::BeginQuorumEpoch(_)) => {
                 if is_good || is_denied {
                     self.on_directory_answer(from, asked, is_good);
                 }
                 match is_good {
-                    true => self.on_begin_quorum_epoch_response(now, from, &it),
+                    true => self.on_begin_quorum_epoch_response(now, from),
                     false => self.on_joining_voter_refuses(from),
                 }
             }
@@ -179,7 +179,6 @@ impl Raft {
             (Purpose::Ballot | Purpose::CheckLeader, Response::Vote(it)) => {
                 self.on_vote_response(now, from, &it)
             }
-            (Purpose::TestSpeed, Response::Vote(it)) => self.on_speed_test_response(now, from, &it),
             (Purpose::AskEpoch, _) => self.note_epoch(from),
             (Purpose::Resign, _) => self.on_end_quorum_epoch_response(from),
             (Purpose::Membership, response) => self.on_membership_response(now, from, &response),

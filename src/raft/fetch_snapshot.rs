@@ -174,7 +174,9 @@ impl Raft {
         FetchSnapshotRequest {
             cluster_id: Some(self.options.cluster_id.clone()),
             replica_id: self.options.node_id,
-            max_bytes: i32::try_from(self.options.fetch_snapshot_max_bytes).unwrap_or(i32::MAX),
+            max_bytes: self
+                .response_size
+                .max_bytes(self.options.fetch_snapshot_max_bytes),
             topics: vec![RequestTopicSnapshot {
                 name: TOPIC.to_owned(),
                 partitions: vec![RequestPartitionSnapshot {

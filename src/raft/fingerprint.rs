@@ -35,6 +35,7 @@ impl Raft {
             leader_address,
             told_leader,
             requests,
+            response_size: _,
             parked,
             leader_heard_at: _,
             next_early_election,

@@ -2,7 +2,8 @@
 //!
 //! - The leader has resigned, or the node at its address says that it does not lead.
 //! - Its port refuses a new connection. Its process has ended, unless a firewall rejects this voter.
-//! - No response to a Fetch has arrived for `controller.quorum.fetch.timeout.ms`. Its answers to other requests do not
+//! - No complete response to a Fetch has arrived for `controller.quorum.fetch.timeout.ms`. Brokers drop a late response,
+//!   too, so waiting longer would commit records that they cannot fetch. Answers to other requests do not
 //!   count. The timeout does not run while the follower waits for its own disk, and it is extended by the time for
 //!   which a request about the follower's membership has held up the Fetch.
 //!
@@ -24,25 +25,6 @@ impl Raft {
     pub fn on_disconnect(&mut self, now: Now, peer: NodeId) {
         if self.state.leader == Some(peer) {
             self.on_leader_lost(now, LeaderLoss::Disconnected);
-        }
-        self.after_input(now);
-    }
-
-    /// Takes note that `bytes` of a response have arrived from `peer`, and more will follow. On a slow link, the whole
-    /// response may take longer than the fetch timeout, although the leader is not silent.
-    pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {
-        let is_voter = self.is_voter();
-        if let Role::Follower(follower) = &mut self.role
-            && self.state.leader == Some(peer)
-        {
-            follower.received_bytes = bytes;
-            // A host goes on sending a response after its leader has resigned or died.
-            let unconfirmed_ms = now.time.ms_since(follower.leader_confirmed_at);
-            let is_confirmed = unconfirmed_ms <= self.options.fetch_timeout_ms;
-            // A slow Java leader stays as long as any Fetch arrives, so its voters must time out as Java's do.
-            if is_confirmed && follower.leader_reads_reports || !is_voter {
-                self.on_leader_heard(now);
-            }
         }
         self.after_input(now);
     }

@@ -36,11 +36,11 @@
 //! - [`empty_brokers`]: why some fetches wait for a new snapshot
 //! - [`answers`]: checks that all responses have in common
 //! - [`progress`]: the leader's view of its replicas, and the high watermark
-//! - [`slow_leader`]: whether another voter would replicate faster
 //! - [`identity`]: whether a peer is the expected replica, and shares this node's history
 //! - [`voters`]: the voters, and the requests that change them
 //! - [`seek`]: how a node that is not a voter finds the leader
-//! - [`requests`] (requests in flight), [`amnesia`] (voters that have lost data),
+//! - [`requests`] (requests in flight), [`response_size`] (for slow links),
+//!   [`amnesia`] (voters that have lost data),
 //!   [`status`] (for `kraftd status`), [`invariants`]
 
 #![warn(unreachable_pub)]
@@ -77,9 +77,9 @@ mod progress;
 mod quorum_epoch;
 mod replicate;
 mod requests;
+mod response_size;
 mod role;
 mod seek;
-mod slow_leader;
 mod status;
 pub mod stored;
 mod timers;
@@ -102,6 +102,7 @@ use invariants::PreviousState;
 use parked::Parked;
 use requests::Requests;
 pub use requests::{Peer, Purpose, RequestId};
+use response_size::ResponseSize;
 pub use role::{Candidate, Follower, Leader, Prospective, Resigned, Role, Unattached};
 pub use status::{
     ForeignNode, LeaderLossCause, MAX_FETCH_SILENCE_MS, ReplicaProgress, StandingStatus, Status,
@@ -205,6 +206,7 @@ pub struct Raft {
     /// The leader and epoch of the last [`Effect::LeaderChanged`].
     told_leader: (Option<NodeId>, Epoch),
     requests: Requests,
+    response_size: ResponseSize,
     parked: Parked,
     /// When this node has last heard from its leader, or has first learned of it.
     leader_heard_at: Time,
@@ -325,6 +327,7 @@ impl Raft {
             committed_at_start,
             leader_address: None,
             told_leader: (None, state.epoch),
+            response_size: ResponseSize::default(),
             parked: Parked::default(),
             leader_heard_at: now.time,
             next_early_election: now.time,

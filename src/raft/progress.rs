@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, mem};
 use kraftd_base::time::{Now, Time};
 use kraftd_protocol::{NodeId, Offset, ReplicaKey, Uuid};
 
-use super::{MAX_FETCH_SILENCE_MS, voters::VoterSet};
+use super::voters::VoterSet;
 
 /// An observer that has not fetched for this long is forgotten.
 const OBSERVER_SESSION_MS: u64 = 5 * 60 * 1000;
@@ -59,8 +59,6 @@ pub(super) struct Replica {
     last_progress: Option<Time>,
     /// The position in its last FetchSnapshot request.
     snapshot_position: u64,
-    /// The most bytes of a response that it has reported since its last progress, and when ([`super::slow_leader`]).
-    receiving: Option<(u64, Time)>,
 }
 
 impl Replica {
@@ -85,7 +83,7 @@ impl Replica {
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
         }
         if end >= leader_end || end > self.end {
-            self.progressed(now);
+            self.last_progress = Some(now.time);
         }
         self.directory_id = directory_id;
         self.end = end;
@@ -98,10 +96,6 @@ impl Replica {
     pub(crate) fn has_kept_up(&self, now: Now, ms: u64) -> bool {
         let caught_up = self.last_caught_up;
         caught_up.is_some_and(|at| now.time.ms_since(at) < ms)
-    }
-
-    fn progressed(&mut self, now: Now) {
-        (self.last_progress, self.receiving) = (Some(now.time), None);
     }
 
     fn seen(&mut self, now: Now) {
@@ -243,44 +237,9 @@ impl Progress {
         if let Some(replica) = self.voter_mut(voter) {
             replica.seen(now);
             if mem::replace(&mut replica.snapshot_position, position) < position {
-                replica.progressed(now);
+                replica.last_progress = Some(now.time);
             }
         }
-    }
-
-    /// Records that a voter has got this much of a response. Bytes that it had before do not count again.
-    pub(crate) fn on_receiving(&mut self, now: Now, voter: NodeId, bytes: u64) {
-        if let Some(replica) = self.voters.get_mut(&voter)
-            && bytes > replica.receiving.map_or(0, |(before, _)| before)
-        {
-            replica.receiving = Some((bytes, now.time));
-        }
-    }
-
-    /// Returns the best speed at which a voter receives an incomplete response, if any has reported one since a
-    /// majority last made progress.
-    pub(crate) fn slow_bytes_per_s(&self) -> Option<u64> {
-        let speed = |replica: &Replica| {
-            let (bytes, at) = replica.receiving?;
-            // A voter may have died during an earlier response.
-            self.majority_progress_at().filter(|since| *since <= at)?;
-            let ms = at.ms_since(replica.last_progress.unwrap_or(self.since));
-            Some(bytes.saturating_mul(1000) / ms.max(1))
-        };
-        self.voters.values().filter_map(speed).max()
-    }
-
-    /// Returns how many replicas share the leader's link: they lack records, and were alive when the progress ended.
-    pub(crate) fn waiting_replicas(&self, leader_end: Offset) -> usize {
-        let stalled_since = self.majority_progress_at();
-        let waits = |replica: &&Replica| {
-            let silent_at = replica
-                .last_fetch
-                .map(|at| at.plus_ms(MAX_FETCH_SILENCE_MS));
-            replica.receiving.is_some() || replica.end < leader_end && silent_at >= stalled_since
-        };
-        let replicas = self.voters.values().chain(self.observers.values());
-        replicas.filter(waits).count()
     }
 
     /// Returns the progress of a replica if it is a voter. A node that has another disk than the voter is not.
@@ -359,12 +318,8 @@ impl Progress {
 
     /// Returns when a majority will have got nothing new for `timeout_ms`. Java counts any Fetch (KAFKA-15489).
     pub(crate) fn quorum_lost_at(&self, timeout_ms: u64) -> Option<Time> {
-        let last = self.of_majority(|it| it.last_progress.max(it.receiving.map(|(_, at)| at)))?;
+        let last = self.of_majority(|it| it.last_progress)?;
         Some(last.plus_ms(timeout_ms))
-    }
-
-    pub(crate) fn majority_progress_at(&self) -> Option<Time> {
-        self.of_majority(|replica| replica.last_progress)
     }
 
     pub(crate) fn majority_fetched_at(&self) -> Option<Time> {

@@ -39,14 +39,7 @@ impl Raft {
             && partition.partition_index == 0
         {
             let error = self.follow_announced_leader(now, inbound.verdict, &request, partition);
-            let mut response = self.begin_response(inbound, partition.leader_epoch, error);
-            if error.is_ok()
-                && let Some(report) =
-                    self.report_to_leader(now, inbound, &partition.unknown_tagged_fields)
-            {
-                response.topics[0].partitions[0].unknown_tagged_fields = report;
-            }
-            response
+            self.begin_response(inbound, partition.leader_epoch, error)
         } else {
             begin_error(ErrorCode::INVALID_REQUEST)
         };
@@ -184,12 +177,10 @@ impl Raft {
             let due = self.announcement_at(leader, peer);
             if due.is_some_and(|at| at <= now.time) {
                 let doubted = self.take_doubted_directory(peer);
-                let mut request = self.begin_request(ReplicaKey {
+                let request = self.begin_request(ReplicaKey {
                     id: peer,
                     directory_id: doubted.unwrap_or(self.directory_of(peer)),
                 });
-                request.topics[0].partitions[0].unknown_tagged_fields =
-                    self.speed_test_request(now).unwrap_or_default();
                 self.send(peer, Purpose::Announce(doubted), request);
             }
         }
@@ -213,9 +204,7 @@ impl Raft {
         let replica = leader.progress.voters().find(|(id, _)| *id == peer);
         let fetched = replica.and_then(|(_, replica)| replica.last_fetch);
         let in_touch = fetched.max(leader.last_begin_ack.get(&peer).copied());
-        let usual_at = in_touch.map_or(ready_at, |at| at.plus_ms(period_ms));
-        let report_at = self.next_report_at(leader, peer).unwrap_or(usual_at);
-        Some(usual_at.min(report_at).max(ready_at))
+        Some(in_touch.map_or(ready_at, |at| at.plus_ms(period_ms).max(ready_at)))
     }
 
     pub(super) fn begin_request(&self, to: ReplicaKey) -> begin::BeginQuorumEpochRequest {
@@ -245,20 +234,12 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_begin_quorum_epoch_response(
-        &mut self,
-        now: Now,
-        from: NodeId,
-        response: &begin::BeginQuorumEpochResponse,
-    ) {
+    pub(super) fn on_begin_quorum_epoch_response(&mut self, now: Now, from: NodeId) {
         if let Role::Leader(leader) = &mut self.role {
             leader.last_begin_ack.insert(from, now.time);
         }
         self.complete_addition(from);
         self.go_last_if_stalled(now);
-        if let Some(partition) = response.topics.iter().flat_map(|it| &it.partitions).next() {
-            self.on_report(now, from, &partition.unknown_tagged_fields);
-        }
     }
 
     pub(super) fn on_end_quorum_epoch(

@@ -64,8 +64,6 @@ pub enum Purpose {
     Membership,
     /// To get the pre-vote of the leader after its connection has broken. The request needs a new connection.
     CheckLeader,
-    /// To learn whether this follower reaches the other voters faster than its leader does.
-    TestSpeed,
     /// To learn whether this voter answers at its new address.
     TryAddress(NodeId),
 }
@@ -76,7 +74,7 @@ impl Purpose {
         use Purpose::*;
         match self {
             Ballot | CheckLeader | AskEpoch | FindVoter(_) | FindOriginal | Announce(_)
-            | TestSpeed | TryAddress(_) => true,
+            | TryAddress(_) => true,
             FindLeader | Replicate | Resign | AskVersions | Membership => false,
         }
     }

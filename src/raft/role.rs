@@ -9,7 +9,6 @@ use kraftd_protocol::{NodeId, Offset, OffsetAndEpoch, features::VersionRange};
 use super::{
     identity::Fetchers,
     progress::Progress,
-    slow_leader::SpeedTest,
     voters::{Change, NewAddress, VoterSet, majority},
 };
 
@@ -64,13 +63,6 @@ pub struct Candidate {
 pub struct Follower {
     /// When the leader times out. Every valid response postpones this.
     pub(super) leader_times_out_at: Time,
-    /// When the leader has last shown that it leads, by a complete response or by BeginQuorumEpoch.
-    pub(super) leader_confirmed_at: Time,
-    /// Whether the leader is a kraftd, which resigns by itself if it is too slow.
-    pub(super) leader_reads_reports: bool,
-    /// How much of the leader's next response has arrived, if it is slow.
-    pub(super) received_bytes: u64,
-    pub(super) speed_test: Option<SpeedTest>,
     /// An earlier time for the election, because the leader resigned or seems to be gone.
     pub(super) early_election_at: Option<Time>,
     /// Whether the leader has answered in this epoch. If it has, this voter refuses pre-votes to protect it.

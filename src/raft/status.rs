@@ -181,10 +181,9 @@ impl Raft {
         }
     }
 
-    /// Returns whether this node knows of records that it has not seen committed. They may still be on their way to it.
+    /// Returns whether this node knows of records that it has not seen committed.
     pub fn awaits_commit(&self) -> bool {
         self.committed_end() < self.log.end
-            || matches!(&self.role, Role::Follower(it) if it.received_bytes > 0)
     }
 
     pub fn status(&self) -> Status {

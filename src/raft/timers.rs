@@ -88,20 +88,14 @@ impl Raft {
         self.options.fetch_timeout_ms * times / by
     }
 
-    /// Returns from when on a leader counts as stalled, unless a majority makes progress before.
-    pub(super) fn stalls_at(&self) -> Option<Time> {
-        let progress_at = self.role.as_leader()?.progress.majority_progress_at()?;
-        Some(progress_at.plus_ms(self.options.fetch_timeout_ms / 2))
-    }
-
     /// Must be called when a voter answers this leader. If it is stalled all the same, it may be half broken: able to
     /// win elections, but not to replicate.
     pub(super) fn go_last_if_stalled(&mut self, now: Now) {
         let may_fail = self.voters().size() - self.voters().majority();
-        if may_fail > 1 && self.stalls_at().is_some_and(|at| at <= now.time) {
-            self.goes_last_until = now
-                .time
-                .plus_ms(GOES_LAST_FOR * self.options.fetch_timeout_ms);
+        let (leader, timeout_ms) = (self.role.as_leader(), self.options.fetch_timeout_ms);
+        let stalls_at = leader.and_then(|it| it.progress.quorum_lost_at(timeout_ms / 2));
+        if may_fail > 1 && stalls_at.is_some_and(|at| at <= now.time) {
+            self.goes_last_until = now.time.plus_ms(GOES_LAST_FOR * timeout_ms);
         }
     }
 
@@ -157,7 +151,6 @@ impl Raft {
             Role::Follower(_) => {
                 self.ask_for_membership(now);
                 self.fetch_from_leader(now);
-                self.continue_speed_test(now);
             }
             Role::Resigned(_) => self.announce_end(now),
             Role::Unattached(_) => {}

@@ -231,10 +231,6 @@ impl Raft {
         };
         let role = Role::Follower(Follower {
             leader_times_out_at: now.time.plus_ms(self.options.fetch_timeout_ms),
-            leader_confirmed_at: now.time,
-            leader_reads_reports: false,
-            received_bytes: 0,
-            speed_test: None,
             early_election_at: None,
             leader_has_answered: false,
             lost,

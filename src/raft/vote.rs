@@ -28,7 +28,7 @@ use super::{
     Effect, Inbound, LeaderLossCause, Purpose, Raft, TOPIC, Token,
     identity::{Doubt, Verdict, report::Problem},
     role::{Ballots, Role},
-    slow_leader::is_padded,
+    voters::tries_address,
 };
 
 /// Of two prospective voters with equal logs, the one with the higher id waits for the election timeout divided
@@ -117,8 +117,7 @@ impl Raft {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
         if candidate == self.own_key() && voter == candidate.id && request.pre_vote {
-            // A leader tries its own new address with a padded one.
-            return match is_padded(&request.unknown_tagged_fields) {
+            return match tries_address(&request.unknown_tagged_fields) {
                 true => Ok(false),
                 false => self.answer_copy(),
             };
@@ -182,9 +181,8 @@ impl Raft {
             }
         }
 
-        // A pre-vote promises nothing, so only a real vote is saved. A padded pre-vote only tests the link.
+        // A pre-vote promises nothing, so only a real vote is saved.
         let granted = match request.pre_vote {
-            true if is_padded(&request.unknown_tagged_fields) => self.may_vote(),
             true => self.grants_pre_vote(now, candidate, end),
             false => self.grants_vote(candidate, end),
         };

@@ -6,19 +6,22 @@ use std::{
 };
 
 use kraftd::{
-    chaos::network::Trouble,
-    protocol::{Epoch, NodeId, api::Response},
+    chaos::network::{Network, Trouble},
+    protocol::{
+        Epoch, NodeId,
+        api::{Request, Response},
+    },
 };
 use testing::{
     cluster::{Cluster, ELECTION_TIMEOUT, kraftd},
     limit::RunInTime,
     needs,
-    process::run_to_end,
+    process::{run_to_end, wait_for},
     requests, stopwatch,
 };
 
 use super::{
-    readiness::{IDS, start_voters, wait_for_status},
+    readiness::{IDS, start_voters, voter_settings, wait_for_status},
     sandbox,
 };
 
@@ -33,7 +36,7 @@ fn a_leader_with_a_bad_link_is_replaced_once() {
             let (old, epoch) = settled_leader(&cluster);
             network.begin(old, &trouble).expect("a fault");
             let began = Instant::now();
-            write_large(&cluster, &format!("{trouble:?}"));
+            cluster.ask_leader(1, &large(&format!("{trouble:?}")), is_done);
             stopwatch::report(
                 &format!("{trouble:?}"),
                 began.elapsed(),
@@ -52,26 +55,61 @@ fn a_leader_with_a_bad_link_is_replaced_once() {
 }
 
 #[test]
-fn equally_slow_links_show_as_a_stall_and_cause_no_election() {
+fn a_write_that_no_link_can_carry_fails_and_blocks_no_other() {
     sandbox::run(&IDS, |network| {
         let cluster = start_voters();
-        let before = settled_leader(&cluster);
-        for id in IDS {
-            network
-                .begin(NodeId(id), &Trouble::Throttled)
-                .expect("a fault");
-        }
-        thread::scope(|scope| {
-            scope.spawn(|| write_large(&cluster, "slow"));
-            for node in &cluster.controllers {
-                wait_for_status(node, "/readyz", 503);
-            }
-            let file = cluster.controllers[before.0.0 as usize - 1].properties();
-            let status = kraftd("status").arg(file).output_in_time().expect("runs");
-            let said = String::from_utf8_lossy(&status.stdout);
-            assert!(said.contains("#commits-stalled"), "{said}");
-            assert_eq!(status.status.code(), Some(1));
+        settled_leader(&cluster);
+        let leader = cluster.wait_for_leader(ELECTION_TIMEOUT);
+        throttle_all(&network);
+        let mut client = cluster.controllers[leader.index]
+            .connect()
+            .expect("connects");
+        let answer = client.exchange(1, &large("slow")).expect("an answer");
+        assert!(!is_done(&answer), "{}", cluster.controller_tails());
+        cluster.write("log.retention.ms", "1000000");
+        settled_leader(&cluster);
+    });
+}
+
+#[test]
+fn a_leader_that_cannot_replicate_shows_a_stall() {
+    sandbox::run(&IDS, |network| {
+        // The leader must stay until the command has asked it.
+        let cluster =
+            Cluster::start(&voter_settings().with("controller.quorum.fetch.timeout.ms=30000"));
+        let (id, _) = settled_leader(&cluster);
+        let leader = &cluster.controllers[id.0 as usize - 1];
+        network.begin(id, &Trouble::WrongMtu).expect("a fault");
+        let mut client = leader.connect().expect("connects");
+        client.send(1, &large("lost")).expect("sends");
+        let code = wait_for("the finding", ELECTION_TIMEOUT, || {
+            let status = kraftd("status")
+                .arg(leader.properties())
+                .output_in_time()
+                .expect("runs");
+            let said = String::from_utf8_lossy(&status.stdout).into_owned();
+            said.contains("#commits-stalled")
+                .then_some(status.status.code())
+                .ok_or(said)
         });
+        assert_eq!(code, Some(1));
+        wait_for_status(leader, "/readyz", 503);
+    });
+}
+
+#[test]
+fn a_follower_catches_up_over_a_slow_link() {
+    sandbox::run(&IDS, |network| {
+        let mut cluster = start_voters();
+        let before = settled_leader(&cluster);
+        let follower = before.0.0 as usize % IDS.len();
+        cluster.controllers[follower].kill();
+        // One response with all of these would take four seconds.
+        for number in 0..16 {
+            cluster.write(&format!("key{number}"), &"x".repeat(32_000));
+        }
+        throttle_all(&network);
+        cluster.controllers[follower].start();
         assert_eq!(
             settled_leader(&cluster),
             before,
@@ -153,10 +191,19 @@ fn settled_leader(cluster: &Cluster) -> (NodeId, Epoch) {
     (NodeId(cluster.controllers[leader.index].id), leader.epoch)
 }
 
-/// Commits half a megabyte. At 1 Mbit/s, two followers need eight seconds for it.
-fn write_large(cluster: &Cluster, name: &str) {
-    let request = requests::set_many(name, 16, &"x".repeat(32_000));
-    cluster.ask_leader(1, &request, |answer| {
-        matches!(answer, Response::IncrementalAlterConfigs(it) if it.responses[0].error_code.is_ok())
-    });
+fn throttle_all(network: &Network) {
+    for id in IDS {
+        network
+            .begin(NodeId(id), &Trouble::Throttled)
+            .expect("a fault");
+    }
+}
+
+/// Returns a write of half a megabyte. At 1 Mbit/s, two followers need eight seconds for it.
+fn large(name: &str) -> Request {
+    requests::set_many(name, 16, &"x".repeat(32_000))
+}
+
+fn is_done(answer: &Response) -> bool {
+    matches!(answer, Response::IncrementalAlterConfigs(it) if it.responses[0].error_code.is_ok())
 }

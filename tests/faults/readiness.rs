@@ -29,12 +29,16 @@ fn a_voter_is_not_ready_while_it_is_cut_off() {
 
 /// Starts three voters that serve health checks, each on its host.
 pub fn start_voters() -> Cluster {
+    Cluster::start(&voter_settings())
+}
+
+pub fn voter_settings() -> Settings {
     let listener = format!("kraftd.http.listener=:{HTTP_PORT}");
     let mut settings = Settings::new(Kind::Kraftd, 3, 0).with(&listener);
     settings.place = sandbox::place;
     // In memory, a slow disk cannot make a voter unready.
     settings.parent = "/dev/shm".into();
-    Cluster::start(&settings)
+    settings
 }
 
 fn cut_voters_off(network: Network) {

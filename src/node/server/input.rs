@@ -37,11 +37,6 @@ pub enum Input {
     Disconnected {
         peer: NodeId,
     },
-    /// A response of a peer is arriving slowly. This much of it is there.
-    PartialResponse {
-        peer: NodeId,
-        bytes: u64,
-    },
     /// A connection of a broker has begun or ended.
     BrokerConnection(Session, ConnectionEvent),
     Probed(Probe, ProbeResult),
@@ -117,9 +112,7 @@ impl Input {
             Input::Request { reply, .. } => !reply.is_closed(),
             Input::Status(reply) => !reply.is_closed(),
             Input::Measure(reply) => !reply.is_closed(),
-            Input::Response { .. } | Input::Disconnected { .. } | Input::PartialResponse { .. } => {
-                true
-            }
+            Input::Response { .. } | Input::Disconnected { .. } => true,
             Input::BrokerConnection(..) | Input::Probed(..) | Input::Planned(_) => true,
             Input::Log(_) | Input::Resume | Input::Journal | Input::Shutdown => true,
         }

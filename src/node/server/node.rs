@@ -191,7 +191,6 @@ impl Node {
                 controller.on_response(now, from, id, outcome);
             }
             Input::Disconnected { peer } => controller.on_disconnect(now, peer),
-            Input::PartialResponse { peer, bytes } => controller.on_slow_response(now, peer, bytes),
             Input::BrokerConnection(session, event) => {
                 controller.on_broker_connection(now, session, event)
             }

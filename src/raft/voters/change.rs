@@ -83,6 +83,12 @@ impl Raft {
         Ok(self.voters().clone())
     }
 
+    /// Returns whether this node knows of a change of the voters that has begun, and is not committed.
+    pub fn is_changing_voters(&self) -> bool {
+        let has_begun = self.role.as_leader().is_some_and(|it| it.change.is_some());
+        has_begun || self.committed_end() <= self.history.newest_offset()
+    }
+
     /// Begins a change for which the leader now waits.
     pub(super) fn begin_change(&mut self, now: Now, asker: Asker, joining: Option<Joining>) {
         let expires_at = now.time.plus_ms(self.options.request_timeout_ms);

@@ -34,7 +34,7 @@ use kraftd_base::time::Now;
 use kraftd_protocol::{
     NodeId, Offset, Uuid, control_records::ControlRecord, features::VersionRange,
 };
-pub(super) use new_address::NewAddress;
+pub(super) use new_address::{NewAddress, tries_address};
 pub use set::{Endpoint, Voter, VoterSet, majority, needed_logs};
 
 use super::{Peer, Raft, role::Role};

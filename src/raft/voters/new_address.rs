@@ -7,10 +7,15 @@
 use kraftd_base::time::Now;
 use kraftd_protocol::{
     NodeId, ReplicaKey, api::Response, hosts::host_port, quorum_answer::QuorumResponse,
+    schema::UnknownTaggedFields,
 };
 
 use super::{Endpoint, Voter};
 use crate::{Peer, Purpose, Raft, SendError, role::Role};
+
+/// The tagged field of the pre-vote by which a leader tries an address. Without it, a leader that tries its own address
+/// would take the request for one from a copy of its disk. Java skips the field.
+const TAG: u32 = 10_005;
 
 /// What a voter wants the log to say of it.
 #[derive(Clone, Debug)]
@@ -20,8 +25,14 @@ pub(crate) struct NewAddress {
     has_failed: bool,
 }
 
+/// Returns whether the pre-vote with these fields only tries an address.
+pub(crate) fn tries_address(fields: &UnknownTaggedFields) -> bool {
+    fields.get(TAG).is_some()
+}
+
 impl Raft {
-    /// Sends a request to the new address of a voter, unless one is on its way or has just failed.
+    /// Sends a pre-vote to the new address of a voter, unless one is on its way or has just failed. Only that voter
+    /// accepts it.
     pub(super) fn try_new_address(&mut self, now: Now, id: NodeId, voter: Voter) {
         let peer = Peer::NewAddress(id);
         if let Role::Leader(leader) = &mut self.role
@@ -32,7 +43,10 @@ impl Raft {
             leader
                 .new_addresses
                 .insert(id, NewAddress { voter, has_failed });
-            self.send(peer, Purpose::TryAddress(id), self.padded_pre_vote(id, 0));
+            let mut request = self.vote_request(id, true, self.log.end_id());
+            request.topics[0].partitions[0].unknown_tagged_fields =
+                UnknownTaggedFields::of(TAG, Default::default());
+            self.send(peer, Purpose::TryAddress(id), request);
         }
     }
 

@@ -243,12 +243,6 @@ fn play(world: &mut World, command: &mut Command) -> Result<String, String> {
             let (peer, id) = (node(command)?, node(command)?);
             world.reject(peer, id);
         }
-        // trickle 1 2 1000: so many bytes of a response of node 1 have arrived at node 2.
-        "trickle" => {
-            let (peer, id) = (node(command)?, node(command)?);
-            let bytes = command.word()?;
-            world.with(id, |raft, now| raft.on_slow_response(now, peer, bytes));
-        }
 
         // The process dies, and its connections break.
         "kill" => world.kill(node(command)?),

@@ -97,6 +97,7 @@ const HARMS: &[Harm] = &[
     harm(30, "brokers are killed, also with the active controller or their host; their connections close; proxies restart", &[], In("processes.rs", "fn disturb_broker"), &[Mark::DeathProven, Mark::FencedEarly, Mark::ReplacedEarly, Mark::DiedWithController, Mark::LiveBrokerRefused]),
     harm(31, "a node restarts with another file: with or without the list of voters, and with or without bootstrap servers", &[], In("files.rs", "fn draw_file"), &[Mark::LostDataAndVoterList]),
     harm(32, "faults that never end: slow, lossy and long links, a wrong MTU, firewalls and slow disks", &[], In("liveness.rs", "enum Defect"), Mark::OF_LASTING_FAULTS),
+    harm(33, "any input arrives while writes are staged, between the steps of a large operation, or during a change of voters", &[], In("crossing.rs", "fn every_input_meets_every_situation"), &[]),
 ];
 
 #[rustfmt::skip]
@@ -136,6 +137,7 @@ const RULES: &[Rule] = &[
     rule(33, "faults below the timeouts cause no election and no fencing", &[In("hiccups.rs", "fn hiccups_cause_no_election_and_no_fencing"), In("watch.rs", "fn watch_candidate")]),
     rule(34, "a healthy majority commits and keeps its leader, whatever ails the other voters", &[In("liveness.rs", "fn step_and_check")]),
     rule(35, "a follower needs one sync for a response", &[In("watch.rs", "fn watch_disk_task")]),
+    rule(36, "a broker with a sound link catches up, although it drops late responses", &[In("liveness.rs", "fn await_brokers"), In("ending.rs", "has not caught up after healing")]),
 ];
 
 const INTRODUCTION: &str = "# Faults and invariants

@@ -93,6 +93,15 @@ impl Core {
         }
     }
 
+    /// Returns whether the present role has sent this request.
+    pub fn awaits(&self, from: NodeId, id: RequestId) -> bool {
+        let raft = self.raft();
+        match id {
+            RequestId::Raft(id) => raft.awaits(peer_of(raft.id(), from, id), id),
+            RequestId::Registration(_) => !raft.is_leader(),
+        }
+    }
+
     pub fn on_response(
         &mut self,
         now: Now,
@@ -115,13 +124,6 @@ impl Core {
         match self {
             Core::Raft(raft) => raft.on_disconnect(now, peer),
             Core::Controller(driver) => driver.controller.on_disconnect(now, peer),
-        }
-    }
-
-    pub fn on_slow_response(&mut self, now: Now, peer: NodeId, bytes: u64) {
-        match self {
-            Core::Raft(raft) => raft.on_slow_response(now, peer, bytes),
-            Core::Controller(driver) => driver.controller.on_slow_response(now, peer, bytes),
         }
     }
 

@@ -7,7 +7,7 @@ use std::{env, thread};
 use crate::simulation::{
     attempt,
     bank::{finds_with, plain, rotten},
-    liveness,
+    crossing, liveness,
     nemesis::Fault,
     plan::Plan,
     processes::Reach,
@@ -361,15 +361,19 @@ fn finds_a_follower_that_blames_the_leader_for_its_disk() {
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_new_address_that_takes_the_offset_of_a_waiting_record() {
-    finds(
-        "AddressTakesOffset",
-        "no gaps and no overlaps",
-        Plan::with_new_addresses,
-    );
+    finds("AddressTakesOffset", "no gaps and no overlaps", |seed| {
+        Plan::crossed(seed % crossing::SEEDS)
+    });
 }
 
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
-fn finds_a_slow_leader_that_has_no_faster_successor() {
-    finds("SpeedNotTested", "was replaced", lasting);
+fn finds_a_slow_leader_that_stays_while_it_is_heard() {
+    finds("AnnouncementIsProgress", "committed within", lasting);
+}
+
+#[test]
+#[ignore = "scripts/bug-bank.sh builds the bug in"]
+fn finds_a_commit_that_no_broker_can_fetch() {
+    finds("SlowResponseAwaited", "has not reached", lasting);
 }

@@ -12,7 +12,11 @@ use kraftd::{
     },
 };
 
-use crate::simulation::{images::elected_uncleanly, nemesis::Fault};
+use crate::simulation::{
+    crossing::{Input, Situation},
+    images::elected_uncleanly,
+    nemesis::Fault,
+};
 
 /// Something that must happen in some of the runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -145,10 +149,10 @@ pub enum Mark {
     BrokenLeaderReplaced,
     /// A voter of the healthy majority needed a snapshot when the lasting faults began.
     SnapshotNeededBesideBrokenVoter,
-    AllLinksSlow,
+    /// All links were slow. A large write cost its leader the office, or was committed.
+    TooLargeForAllLinks,
+    CommittedOverSlowLinks,
     AllFollowersSlow,
-    /// The round trips of a broken leader delayed a commit beyond four fetch timeouts.
-    FarLeaderReplacedLate,
     /// A healthy leader lost its office, because a pre-vote from before its election arrived after it.
     DeposedByLatePreVote,
     /// A large write met its time limit only because the limit counts from its append.
@@ -268,7 +272,8 @@ impl Mark {
     pub const OF_LASTING_FAULTS: &[Mark] = &[
         Mark::BrokenLeaderReplaced,
         Mark::SnapshotNeededBesideBrokenVoter,
-        Mark::AllLinksSlow,
+        Mark::TooLargeForAllLinks,
+        Mark::CommittedOverSlowLinks,
         Mark::AllFollowersSlow,
     ];
 
@@ -302,6 +307,7 @@ impl Mark {
 pub struct Coverage {
     pub marks: BTreeMap<Mark, u64>,
     pub faults: BTreeMap<Fault, u64>,
+    pub crossings: BTreeMap<(Input, Situation), u64>,
 }
 
 impl Coverage {
@@ -313,7 +319,16 @@ impl Coverage {
         *self.faults.entry(fault).or_default() += 1;
     }
 
+    pub fn cross(&mut self, input: Input, situations: Vec<Situation>) {
+        for situation in situations {
+            *self.crossings.entry((input, situation)).or_default() += 1;
+        }
+    }
+
     pub fn add(&mut self, other: &Coverage) {
+        for (pair, count) in &other.crossings {
+            *self.crossings.entry(*pair).or_default() += count;
+        }
         for (mark, count) in &other.marks {
             *self.marks.entry(*mark).or_default() += count;
         }

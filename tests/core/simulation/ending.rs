@@ -61,6 +61,13 @@ impl World {
                 "all vote again after healing:{roles}"
             );
         }
+        for (id, observer) in self.observers() {
+            let reached = observer.high_watermark();
+            assert!(
+                reached >= Some(self.healed_at),
+                "broker {id} has not caught up after healing, and is at {reached:?}:{roles}"
+            );
+        }
         assert!(
             !self.plan.voters_in_log || self.all_are_voters(),
             "all are voters after healing:{roles}"

@@ -18,7 +18,7 @@ impl World {
     fn handler(&self, event: &Event) -> Option<NodeId> {
         match event {
             Event::Request { to, .. } => Some(*to),
-            Event::Answer { to, .. } | Event::SlowResponse { to, .. } => Some(to.node),
+            Event::Answer { to, .. } => Some(to.node),
             Event::Disconnect { node, .. }
             | Event::BrokerConnection { node, .. }
             | Event::Probed { node, .. }
@@ -36,7 +36,7 @@ impl World {
             Event::Link { .. } | Event::Clog { .. } | Event::RemoveVoter => None,
             Event::DiskRepaired(_) | Event::DisksBack | Event::NameRight(_) => None,
             Event::LoseDisk { .. } | Event::Restart { .. } | Event::Part(_) => None,
-            Event::Fault(_) | Event::Heal | Event::Rest => None,
+            Event::Fault(_) | Event::Visit | Event::Heal | Event::Rest => None,
         }
     }
 

@@ -65,9 +65,9 @@ impl World {
             return None;
         }
         // If a connection has answered a heartbeat that the controller does not know of yet, that heartbeat may say
-        // something else. Lingering records are in no log yet.
-        let lingers = self.plan.append_linger_ms.is_some();
-        let all_told = !lingers && !node.watch.leaving.has_unreported_heartbeat();
+        // something else. Lingering records are in no log yet, and held writes go first.
+        let waits = self.plan.append_linger_ms.is_some() || node.watch.awaits_resume;
+        let all_told = !waits && !node.watch.leaving.has_unreported_heartbeat();
         let controller = settled(node.core.as_ref()).filter(|_| all_told);
         let leaves = heartbeat.want_shut_down && !heartbeat.want_fence;
         Some(PendingHeartbeat {

@@ -42,8 +42,8 @@ struct Queue {
 pub struct Links {
     links: BTreeMap<(NodeId, NodeId), Link>,
     queues: Vec<Queue>,
-    /// For each follower and its leader: the newest Fetch, and when a part of its response has last arrived.
-    fetches: BTreeMap<(NodeId, NodeId), (RequestId, Option<Time>)>,
+    /// The newest Fetch of each follower to its leader.
+    fetches: BTreeMap<(NodeId, NodeId), RequestId>,
 }
 
 /// A message on its way.
@@ -59,13 +59,6 @@ impl Links {
         self.links.entry((from, to)).or_default()
     }
 
-    pub fn longest_round_trip_us(&self, node: NodeId) -> u64 {
-        let outgoing = self.links.iter().filter(|((from, _), _)| *from == node);
-        let both =
-            outgoing.map(|((_, to), it)| it.distance_us + self.links[&(*to, node)].distance_us);
-        both.max().unwrap_or_default()
-    }
-
     /// Returns the index of a new queue.
     pub fn add_queue(&mut self, bytes_per_s: u64, is_fair: bool) -> usize {
         self.queues.push(Queue {
@@ -78,14 +71,8 @@ impl Links {
 
     pub fn on_sent(&mut self, asker: Asker, to: NodeId) {
         if replicates(asker) {
-            self.fetches.insert((asker.node, to), (asker.id, None));
+            self.fetches.insert((asker.node, to), asker.id);
         }
-    }
-
-    /// Returns when a part of the response to this request has last arrived.
-    pub fn last_part(&self, asker: Asker, peer: NodeId) -> Option<Time> {
-        let (id, at) = self.fetches.get(&(asker.node, peer))?;
-        at.filter(|_| *id == asker.id)
     }
 }
 
@@ -140,20 +127,19 @@ impl World {
         if transfer.arrived_bytes == transfer.bytes {
             return self.handle(transfer.arrival);
         }
-        if let Event::Answer { to, from, .. } = transfer.arrival
-            && replicates(to)
-        {
-            // The follower closes the connection if it gives up the response, or sends another Fetch.
-            let node = &self.nodes[&to.node];
-            let is_pending = node.life == to.life && node.pending.contains_key(&to.id);
-            let fetch = self.links.fetches.get_mut(&(to.node, from));
-            let Some((_, last_part)) = fetch.filter(|(id, _)| is_pending && *id == to.id) else {
-                return;
-            };
-            *last_part = Some(self.now);
-            let bytes = transfer.arrived_bytes;
-            self.handle(Event::SlowResponse { to, from, bytes });
+        match transfer.arrival {
+            Event::Answer { to, from, .. } if self.has_given_up(to, from) => {}
+            _ => self.send_part(transfer, 0),
         }
-        self.send_part(transfer, 0);
+    }
+
+    /// Whether the connection of a request is closed, because it has timed out or a newer Fetch has replaced it.
+    fn has_given_up(&self, asker: Asker, peer: NodeId) -> bool {
+        let Some(node) = self.nodes.get(&asker.node) else {
+            return !self.clients[&asker.node].awaits(asker.id);
+        };
+        let is_pending = node.life == asker.life && node.pending.contains_key(&asker.id);
+        let is_newest = self.links.fetches.get(&(asker.node, peer)) == Some(&asker.id);
+        replicates(asker) && !(is_pending && is_newest)
     }
 }

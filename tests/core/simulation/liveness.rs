@@ -32,6 +32,9 @@ const VALUE_BYTES: usize = 30_000;
 const VALUES: usize = 8;
 const LARGE_BYTES: u64 = (VALUES * VALUE_BYTES) as u64;
 const LARGE_WRITES: usize = 3;
+/// A broker with a sound link catches up within this many fetch timeouts. It loses one for each broken voter that it
+/// happens to ask for the leader.
+const BROKER_TIMEOUTS: u64 = 20;
 /// The quorum has recovered from the usual faults by then.
 const RECOVERED_AT_LATEST: Time = Time(60_000_000);
 /// No other request has this token. The log shows whether the write was committed.
@@ -44,7 +47,7 @@ pub enum Lasting {
     BrokenMinority,
     /// The links of a minority are both slow and long. Seeds seldom draw that.
     FarAndSlowMinority,
-    /// All voters send equally slowly.
+    /// All voters send equally slowly, also to the brokers. A large write need not commit, but the next ones must.
     SlowLinks,
     /// All followers need most of the fetch timeout for a sync. A minority may be down.
     SlowFollowers,
@@ -101,7 +104,7 @@ fn seeds_at_the_limits_of_the_promise_pass() {
 }
 
 /// Seed 650 has met such a leader by chance. In seed 200,584, it was elected again before a follower knew of its
-/// resignation. The script `slow_resignation.txt` keeps that case.
+/// resignation. The script `slow_leader.txt` keeps that case.
 #[test]
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_far_and_slow_leader_is_replaced_in_time() {
@@ -118,7 +121,7 @@ fn a_far_and_slow_leader_is_replaced_in_time() {
         &coverage,
         seeds,
         SEEDS,
-        &[Mark::FarLeaderReplacedLate],
+        &[Mark::BrokenLeaderReplaced],
         &[Fault::Rush],
     );
 }
@@ -171,7 +174,7 @@ impl Plan {
             skew_percent: drawn.skew_percent.min(4),
             propose_every_ms: 250,
             more_observers: 0,
-            observer_pause_ms: 2_000,
+            observer_pause_ms: 100,
             old_node: false,
             faults_until_ms: 4_000,
             ends_at_ms: 1_000_000,
@@ -183,8 +186,10 @@ impl Plan {
 /// What must hold while the faults last.
 struct Promise {
     faults: String,
-    /// None of these voters loses its office.
+    /// The links of these voters are sound, or as good as any.
     healthy: Vec<NodeId>,
+    /// Whether each large write commits, and no healthy voter loses its office.
+    carries_large_writes: bool,
     /// The healthy voter that leads, once there is one.
     leader: Option<(NodeId, Epoch)>,
     /// Whether another voter got a pre-vote for a later epoch before that leader began. It may still open that epoch,
@@ -192,8 +197,6 @@ struct Promise {
     has_rival: bool,
     /// The longest time without a commit, and the longest that a large write takes.
     limit_ms: u64,
-    /// The part of that limit that is for the round trips of broken leaders.
-    round_trips_ms: u64,
     /// The end of the committed log, and since when it has been there.
     committed: (Offset, Time),
 }
@@ -206,10 +209,10 @@ impl World {
         let mut promise = Promise {
             faults: format!("{lasting:?}"),
             healthy: self.node_ids(),
+            carries_large_writes: lasting != Lasting::SlowLinks,
             leader: None,
             has_rival: false,
             limit_ms: timeout_ms,
-            round_trips_ms: 0,
             committed: (Offset(0), self.now),
         };
         match lasting {
@@ -225,7 +228,11 @@ impl World {
             "the lasting faults begin"
         );
         for _ in 0..LARGE_WRITES {
-            self.commit_large_write(&mut promise);
+            match promise.carries_large_writes {
+                true => self.commit_large_write(&mut promise),
+                false => self.try_large_write(&mut promise),
+            }
+            self.await_brokers(&mut promise);
             let until = self.now.plus_ms(self.rng.random_range(0..4 * timeout_ms));
             while self.now < until {
                 self.step_and_check(&mut promise);
@@ -292,14 +299,8 @@ impl World {
                 promise.faults += &format!(", {id} has {}", self.inflict(defect, *id));
             }
         }
-        // A slow leader needs a report, a speed test and its result before it can tell the others that it resigns.
-        let round_trips_ms = |id: &NodeId| {
-            4 * (self.links.longest_round_trip_us(*id) / 1000).min(self.plan.request_timeout_ms)
-        };
         if broken.contains(&leader) {
-            promise.round_trips_ms = broken.iter().map(round_trips_ms).sum();
-            promise.limit_ms =
-                4 * self.plan.fetch_timeout_ms * broken.len() as u64 + promise.round_trips_ms;
+            promise.limit_ms = 4 * self.plan.fetch_timeout_ms * broken.len() as u64;
         }
         (promise.healthy, promise.leader) = (healthy, None);
     }
@@ -328,6 +329,9 @@ impl World {
             2 => *to == id,
             _ => (*from == id || *to == id) && (shape == 3 || self.rng.random()),
         });
+        if let (0 | 1 | 3, Defect::SlowLinks) = (shape, defect) {
+            links.extend(self.observers().map(|(broker, _)| (id, broker)));
+        }
         let severity: u64 = self.rng.random_range(1..=10);
         let timeout_ms = self.plan.fetch_timeout_ms;
         let bytes_per_s = 2 * LARGE_BYTES * 1000 / (severity * timeout_ms);
@@ -355,18 +359,19 @@ impl World {
     }
 
     fn slow_down_links(&mut self, promise: &mut Promise) {
-        // The leader needs this long to send a large write to all followers.
-        let ms = self.plan.fetch_timeout_ms * self.rng.random_range(1..=8);
-        let bytes_per_s = (self.plan.nodes as u64 - 1) * LARGE_BYTES * 1000 / ms;
+        // A voter needs this long to send one copy of a large write.
+        let ms = self.plan.fetch_timeout_ms * self.rng.random_range(1..=15) / 10;
         let is_fair = self.rng.random();
+        let brokers = self.observers().map(|(id, _)| id);
+        let peers = Vec::from_iter(brokers.chain(self.node_ids()));
         for id in self.node_ids() {
-            let queue = Some(self.links.add_queue(bytes_per_s, is_fair));
-            for peer in self.node_ids() {
-                self.links.between(id, peer).queue = queue;
+            let queue = Some(self.links.add_queue(LARGE_BYTES * 1000 / ms, is_fair));
+            for peer in &peers {
+                self.links.between(id, *peer).queue = queue;
             }
         }
-        promise.limit_ms += ms * 5 / 4;
-        self.coverage.reach(Mark::AllLinksSlow);
+        promise.faults += &format!(", {ms} ms for a copy");
+        promise.limit_ms = 4 * self.plan.fetch_timeout_ms * (self.nodes.len() as u64 / 2);
     }
 
     fn slow_down_followers(&mut self, leader: NodeId, promise: &mut Promise) {
@@ -410,6 +415,45 @@ impl World {
         }
     }
 
+    /// Sends a large write once, and waits until it is committed or its leader is replaced.
+    fn try_large_write(&mut self, promise: &mut Promise) {
+        while self.serving_leader().is_none() {
+            self.step_and_check(promise);
+        }
+        let (start, leader) = (self.checker.committed_end(), self.serving_leader());
+        self.write_large(leader.expect("a leader").0);
+        while !self.checker.has_committed_large_batch(start, LARGE_BYTES) {
+            if self.serving_leader().is_some_and(|it| Some(it) != leader) {
+                return self.coverage.reach(Mark::TooLargeForAllLinks);
+            }
+            self.step_and_check(promise);
+        }
+        self.coverage.reach(Mark::CommittedOverSlowLinks);
+    }
+
+    /// Checks that every broker gets what is committed now, unless a broken voter leads.
+    fn await_brokers(&mut self, promise: &mut Promise) {
+        let (end, since) = (self.checker.committed_end(), self.now);
+        let limit_ms = promise.limit_ms + BROKER_TIMEOUTS * self.plan.fetch_timeout_ms;
+        loop {
+            let behind = self
+                .observers()
+                .find(|(_, it)| it.high_watermark() < Some(end));
+            let leader = self.serving_leader();
+            let is_broken = leader.is_some_and(|(id, _)| !promise.healthy.contains(&id));
+            let Some((broker, _)) = behind.filter(|_| !is_broken) else {
+                return;
+            };
+            assert!(
+                self.now.ms_since(since) <= limit_ms,
+                "broker {broker} has not reached {end} within {limit_ms} ms ({}):{}",
+                promise.faults,
+                self.roles()
+            );
+            self.step_and_check(promise);
+        }
+    }
+
     fn serving_leader(&self) -> Option<(NodeId, Epoch)> {
         self.newest_leader().filter(|(id, _)| {
             let node = &self.nodes[id];
@@ -435,7 +479,9 @@ impl World {
             promise.committed = (self.checker.committed_end(), self.now);
         }
         self.check_time("nothing is committed", promise.committed.1, promise);
-        self.check_leader(promise);
+        if promise.carries_large_writes {
+            self.check_leader(promise);
+        }
     }
 
     fn check_leader(&mut self, promise: &mut Promise) {
@@ -460,10 +506,7 @@ impl World {
         promise.leader = None;
     }
 
-    fn check_time(&mut self, what: &str, since: Time, promise: &Promise) {
-        if self.now.ms_since(since) > promise.limit_ms - promise.round_trips_ms {
-            self.coverage.reach(Mark::FarLeaderReplacedLate);
-        }
+    fn check_time(&self, what: &str, since: Time, promise: &Promise) {
         assert!(
             self.now.ms_since(since) <= promise.limit_ms,
             "{what} within {} ms from {} ms ({}):{}",

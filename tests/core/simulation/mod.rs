@@ -11,6 +11,7 @@ mod clients;
 mod core;
 mod core_bank;
 mod coverage;
+mod crossing;
 mod disks;
 mod ending;
 mod files;
@@ -142,7 +143,7 @@ fn run_seeds(test: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -
             )),
         }
     }
-    println!("{total:?}");
+    println!("{:?} {:?}", total.marks, total.faults);
     println!(
         "{test}: {} seeds in {:?}",
         seeds.end - seeds.start,

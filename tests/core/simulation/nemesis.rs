@@ -16,6 +16,7 @@ use testing::memory_log::Failure;
 
 use crate::simulation::{
     coverage::Mark,
+    crossing::Input,
     disks::is_sound,
     network::Kind,
     node::Asker,
@@ -221,7 +222,7 @@ impl World {
             return false;
         }
         self.node(id).watch.was_asked_to_resign = true;
-        self.with(id, life, |core, now| core.stop(now));
+        self.give(id, life, Input::Shutdown, |core, now| core.stop(now));
         has_effect
     }
 

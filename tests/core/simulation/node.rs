@@ -198,6 +198,14 @@ impl Node {
         *heard = at.max(*heard);
     }
 
+    /// Returns for how long a broker has been silent. The controller knows nothing of the time before it was active.
+    pub fn silent_ms(&self, session: Session, now: Time) -> u64 {
+        let heard = self.heard.get(&session).copied();
+        heard
+            .max(self.watch.active_since)
+            .map_or(0, |since| now.ms_since(since))
+    }
+
     /// Whether a heartbeat of this broker waits for its answer.
     pub fn has_unanswered_heartbeat(&self, session: Session) -> bool {
         self.heartbeats.values().any(|other| *other == session)

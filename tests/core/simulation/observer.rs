@@ -55,6 +55,12 @@ impl Observer {
         }
     }
 
+    /// Returns after how long it drops an incomplete response. Java adds nothing to the request timeout for the time
+    /// that the leader may hold a Fetch, so a broker cannot run with a much shorter one.
+    pub fn timeout_ms(request_timeout_ms: u64) -> u64 {
+        request_timeout_ms.max(MAX_WAIT_MS as u64 * 3 / 2)
+    }
+
     fn end(&self) -> OffsetAndEpoch {
         self.batches.last().map_or(self.start, RecordBatch::end)
     }

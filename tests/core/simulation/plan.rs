@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use kraftd::{
-    controller::PeriodicOptions, metadata::partitions::transition::PARTITIONS_PER_STEP,
+    controller::{PeriodicOptions, SnapshotOptions},
+    metadata::partitions::transition::PARTITIONS_PER_STEP,
     protocol::features::MetadataVersion,
 };
 use rand::{Rng, SeedableRng, seq::IteratorRandom};
@@ -19,6 +20,9 @@ const FAULT_PROBABILITY: f64 = 0.35;
 
 /// Longer than any run.
 const SELDOM_MS: u64 = 300_000;
+
+/// Kafka's default of `controller.quorum.append.linger.ms`, which many files repeat.
+const KAFKA_LINGER_MS: u64 = 25;
 
 /// How controllers reach brokers. The usual ways are listed more often.
 const REACHES: [Reach; 7] = [
@@ -48,7 +52,12 @@ pub struct Plan {
     pub voters_in_log: bool,
     /// Each start of a node advertises another host name. All of them lead to that node.
     pub new_addresses: bool,
+    /// Steps are slow, and the nodes get all kinds of input (`crossing.rs`).
+    pub is_crossed: bool,
     pub election_timeout_ms: u64,
+    /// By default, the election timeout.
+    pub election_backoff_max_ms: Option<u64>,
+    pub retry_backoff_ms: u64,
     pub fetch_timeout_ms: u64,
     pub request_timeout_ms: u64,
     /// A broker that is silent for this long is fenced.
@@ -57,6 +66,8 @@ pub struct Plan {
     pub snapshot_chunk_bytes: usize,
     /// A controller writes a snapshot after this many bytes of log, and retains as many.
     pub snapshot_bytes: u64,
+    /// Only the times in these options count.
+    pub snapshot_times: SnapshotOptions,
     /// Faults happen until this time. Then everything heals.
     pub faults_until_ms: u64,
     pub ends_at_ms: u64,
@@ -150,6 +161,10 @@ impl Plan {
             controllers: false,
             voters_in_log: false,
             new_addresses: false,
+            is_crossed: false,
+            election_backoff_max_ms: None,
+            retry_backoff_ms: 20,
+            snapshot_times: SnapshotOptions::default(),
             nodes: [1, 3, 3, 3, 3, 5, 5][rng.random_range(0..7)],
             election_timeout_ms,
             fetch_timeout_ms: election_timeout_ms * rng.random_range(1..=3),
@@ -286,8 +301,8 @@ impl Plan {
         }
     }
 
-    /// Adds what the seed draws to a plan with controllers: how probes reach brokers, moves, and a dynamic quorum. What
-    /// the plan has already stays. Tests of one scenario or one named seed do without this.
+    /// Adds what the seed draws to a plan with controllers: how probes reach brokers, moves, a dynamic quorum with new
+    /// addresses, and more settings. What the plan has already stays. Tests of one scenario or one named seed do without this.
     pub fn mixed(mut self) -> Plan {
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
         // The first stream has chosen the faults.
@@ -301,11 +316,27 @@ impl Plan {
         }
         let has_voters_in_log = rng.random_ratio(1, 3);
         self.planned_moves |= self.moves && rng.random();
+        self.new_addresses |= has_voters_in_log && rng.random();
+        if rng.random() {
+            self.draw_settings(&mut rng);
+        }
         if has_voters_in_log {
             self.with_voters_in_log()
         } else {
             self
         }
+    }
+
+    /// Draws the settings that most users leave alone.
+    fn draw_settings(&mut self, rng: &mut ChaCha8Rng) {
+        let mut any = |values: [u64; 3]| values[rng.random_range(0..3)];
+        self.append_linger_ms
+            .get_or_insert(any([0, 10, KAFKA_LINGER_MS]));
+        self.retry_backoff_ms = any([20, 50, 100]);
+        self.election_backoff_max_ms = Some(any([0, 100, 1_000]));
+        self.periodic.max_idle_interval_ms = any([0, 100, 5_000]);
+        self.snapshot_times.max_snapshot_interval_ms = any([0, 3_000, SELDOM_MS]);
+        self.snapshot_times.max_retention_ms = any([0, 5_000, SELDOM_MS]) as i64;
     }
 
     /// Returns the plan with this fault at the given interval, or without it.

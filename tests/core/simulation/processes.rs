@@ -21,6 +21,7 @@ use crate::simulation::{
     clients::{Broker, Client, PROXY_PORTS},
     core::Core,
     coverage::Mark,
+    crossing::Input,
     world::{Event, World},
 };
 
@@ -284,7 +285,7 @@ impl World {
         } else if is_direct && result == ProbeResult::Nothing && probe.kind == ProbeKind::Greeting {
             self.processes.unreached.insert(key);
         }
-        self.with(node, life, |core, now| {
+        self.give(node, life, Input::Probed, |core, now| {
             core.controller_mut().on_probe(now, probe, result)
         });
         let controller = self.nodes[&node].core.as_ref().and_then(Core::controller);

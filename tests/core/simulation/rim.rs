@@ -27,6 +27,7 @@ use crate::simulation::{
     bugs::{PlantedBug, READ_LATE_US},
     core::{CLUSTER_ID, Core},
     coverage::Mark,
+    crossing::Input,
     files::File,
     world::{Event, OLD_NODE, World},
 };
@@ -37,6 +38,8 @@ pub const HEARTBEAT_INTERVAL_MS: u64 = 2_000;
 const SAVED_LATE_US: u64 = 20_000;
 /// Time to write a snapshot, in microseconds.
 const SNAPSHOT_US: std::ops::Range<u64> = 100..20_000;
+/// The longest pause between two steps of a large operation, if the plan crosses the features.
+const SLOW_STEP_US: u64 = 100_000;
 /// Duration of a sync on a slow disk, in microseconds.
 const SLOW_SYNC_US: std::ops::Range<u64> = 50_000..2_000_000;
 
@@ -123,8 +126,10 @@ impl World {
                 further_endpoints: Vec::new(),
                 election_timeout_ms: plan.election_timeout_ms,
                 fetch_timeout_ms: plan.fetch_timeout_ms,
-                election_backoff_max_ms: plan.election_timeout_ms,
-                retry_backoff_ms: 20,
+                election_backoff_max_ms: plan
+                    .election_backoff_max_ms
+                    .unwrap_or(plan.election_timeout_ms),
+                retry_backoff_ms: plan.retry_backoff_ms,
                 fetch_max_bytes: plan.fetch_max_bytes,
                 fetch_snapshot_max_bytes: plan.snapshot_chunk_bytes,
                 request_timeout_ms: plan.request_timeout_ms,
@@ -157,7 +162,7 @@ impl World {
             snapshots: SnapshotOptions {
                 max_bytes_between_snapshots: plan.snapshot_bytes,
                 max_retention_bytes: plan.snapshot_bytes as i64,
-                ..Default::default()
+                ..plan.snapshot_times
             },
             append_linger_ms: plan.append_linger_ms,
             broker_heartbeat_interval_ms: HEARTBEAT_INTERVAL_MS,
@@ -425,7 +430,9 @@ impl World {
     pub fn on_log(&mut self, id: NodeId, life: u64, event: LogEvent) {
         let was_counted = self.plan.has(PlantedBug::EndCountedBeforeSync);
         if !(was_counted && matches!(event, LogEvent::Durable { .. })) {
-            self.with(id, life, |core, now| core.on_log(now, event));
+            self.give(id, life, Input::of_log(&event), |core, now| {
+                core.on_log(now, event)
+            });
         }
     }
 
@@ -491,6 +498,10 @@ impl World {
         if node.life != life || forgets {
             return;
         }
+        // A disk that is really full would end the process at its next append.
+        if self.plan.is_crossed && !self.healed && self.rng.random_ratio(1, 6) {
+            return self.on_log(id, life, LogEvent::SnapshotFailed { id: snapshot });
+        }
         let written = node.disk.log.write_snapshot(snapshot, batches);
         let reported = driver::snapshot_event(snapshot, written);
         let Some(event) = self.stop_on_disk_error(id, reported) else {
@@ -501,12 +512,16 @@ impl World {
             self.checker
                 .on_snapshot(id, snapshot, content.expect("just written"));
         }
-        self.with(id, life, |core, now| core.on_log(now, event));
+        self.give(id, life, Input::of_log(&event), |core, now| {
+            core.on_log(now, event)
+        });
     }
 
     pub fn on_resume(&mut self, id: NodeId, life: u64) {
         self.coverage.reach(Mark::Resumed);
-        self.with(id, life, Core::on_resume);
+        let node = self.node(id);
+        node.watch.awaits_resume &= node.life != life;
+        self.give(id, life, Input::Resume, Core::on_resume);
     }
 
     pub fn save_late(&mut self, id: NodeId, life: u64) {
@@ -614,10 +629,13 @@ impl Io for NodeIo<'_> {
 
     fn resume_later(&mut self) {
         let (node, life) = (self.id, self.world.node(self.id).life);
-        let us = self
-            .world
-            .rng
-            .random_range(0..=self.world.plan.max_delay_us / 10);
+        self.world.node(node).watch.awaits_resume = true;
+        let plan = &self.world.plan;
+        let max_us = match plan.is_crossed && !self.world.healed {
+            true => SLOW_STEP_US,
+            false => plan.max_delay_us / 10,
+        };
+        let us = self.world.rng.random_range(0..=max_us);
         self.world.after(us, Event::Resume { node, life });
     }
 

@@ -35,7 +35,7 @@ const BROKER_PAUSE_MS: u64 = 200;
 const FIRST_MORE_OBSERVER: i32 = 200;
 /// In a rush there are this many times as many requests as usual.
 const RUSH: u64 = 10;
-/// A client waits this long for a response, in milliseconds.
+/// A client waits this long for a response, in milliseconds, unless it fetches the log.
 const CLIENT_TIMEOUT_MS: u64 = 3_000;
 
 /// A client, and the state of its last request.
@@ -48,6 +48,12 @@ pub struct ClientState {
     asked: Offset,
     /// The mean pause between its requests, in milliseconds.
     mean_pause_ms: u64,
+}
+
+impl ClientState {
+    pub fn awaits(&self, id: RequestId) -> bool {
+        self.waits_for == Some(id)
+    }
 }
 
 impl World {
@@ -112,6 +118,16 @@ impl World {
 
     pub fn client_ids(&self) -> Vec<NodeId> {
         self.clients.keys().copied().collect()
+    }
+
+    /// Returns the clients that copy the log, as brokers do.
+    pub fn observers(&self) -> impl Iterator<Item = (NodeId, &Observer)> {
+        self.clients
+            .iter()
+            .filter_map(|(id, seat)| match &seat.client {
+                Client::Observer(observer) => Some((*id, &**observer)),
+                Client::Broker(_) | Client::Admin(_) => None,
+            })
     }
 
     fn is_rush(&self) -> bool {
@@ -224,7 +240,11 @@ impl World {
         seat.waits_for = Some(asker.id);
         let ms = self.now.0 / 1000;
         tracing::debug!(ms, client = id.0, to = to.0, ?request, "asks");
-        self.transmit(asker, to, request, CLIENT_TIMEOUT_MS);
+        let timeout_ms = match seat.client {
+            Client::Observer(_) => Observer::timeout_ms(self.plan.request_timeout_ms),
+            Client::Broker(_) | Client::Admin(_) => CLIENT_TIMEOUT_MS,
+        };
+        self.transmit(asker, to, request, timeout_ms);
     }
 
     pub fn on_client_answer(
@@ -235,7 +255,7 @@ impl World {
     ) {
         let any = self.nodes.keys().copied().choose(&mut self.rng);
         let seat = self.clients.get_mut(&to.node).expect("a client");
-        if seat.waits_for != Some(to.id) {
+        if !seat.awaits(to.id) {
             return;
         }
         seat.waits_for = None;
@@ -284,7 +304,10 @@ impl World {
         self.processes
             .paused_until
             .insert(to.node, Time(now.0 + sleep_us));
-        let us = self.rng.random_range(0..=seat.mean_pause_ms * 2_000);
+        // Long pauses only save time. Once a broker has something to prove, it fetches at once, as Java's does.
+        let catches_up = matches!(&seat.client, Client::Observer(it) if self.healed && it.high_watermark() < Some(self.healed_at));
+        let mean_pause_ms = if catches_up { 1 } else { seat.mean_pause_ms };
+        let us = self.rng.random_range(0..=mean_pause_ms * 2_000);
         self.after(sleep_us + us, Event::Client(to.node));
     }
 }

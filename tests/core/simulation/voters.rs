@@ -20,6 +20,7 @@ use testing::{
 use crate::simulation::{
     assert_reached,
     coverage::Mark,
+    crossing::Input,
     disks::{REPAIR_US, is_sound},
     nemesis::Fault,
     node::Node,
@@ -234,9 +235,14 @@ impl World {
         };
         let size = |world: &World| world.nodes[&leader].raft().map(|raft| raft.voters().size());
         let before = size(self);
-        self.with(leader, life, |core, now| {
-            core.on_request(now, now.time, TOKEN, 0, request.into());
-        });
+        self.give(
+            leader,
+            life,
+            Input::Request("RemoveRaftVoter"),
+            |core, now| {
+                core.on_request(now, now.time, TOKEN, 0, request.into());
+            },
+        );
         if size(self) < before {
             self.coverage.reach(Mark::VoterRemoved);
         }

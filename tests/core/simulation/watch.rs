@@ -8,10 +8,7 @@ use kraftd::{
     driver::Task,
     metadata::brokers::Session,
     protocol::{
-        BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch,
-        api::{Request, Response},
-        messages::begin_quorum_epoch::BeginQuorumEpochResponse,
-        records::MetadataRecord,
+        BrokerEpoch, Epoch, NodeId, Offset, OffsetAndEpoch, api::Request, records::MetadataRecord,
     },
     raft::{LeaderLossCause, MAX_FETCH_SILENCE_MS, Raft, Role, Token},
     time::Time,
@@ -52,10 +49,6 @@ const FIRST_BATCH_END: Offset = Offset(3);
 pub struct Watch {
     /// When a Fetch of each other voter last arrived.
     fetched: BTreeMap<NodeId, Time>,
-    /// The voters that have got a part of the response to that Fetch, and how many bytes they have reported.
-    receiving: BTreeMap<NodeId, u64>,
-    /// When each of them has last reported more bytes.
-    reported: BTreeMap<NodeId, Time>,
     leads_since: Option<(Epoch, Time)>,
     /// Unless this is set, the node never goes from leading one epoch to leading another within one input: the only
     /// voter of a quorum simply stays leader (KAFKA-16144).
@@ -91,12 +84,21 @@ pub struct Watch {
     /// Its last Fetch to each other voter, and how often it has sent the same one.
     asked: BTreeMap<NodeId, (Asked, u32)>,
     pub leaving: Leaving,
-    /// Between the steps of a large operation: when it began, and when each broker had last been heard from then.
-    pub first_step: Option<(Time, BTreeMap<Session, Time>)>,
+    /// Whether it has asked to be resumed. New writes wait behind the earlier ones until then.
+    pub awaits_resume: bool,
+    /// What it has decided, but not appended yet.
+    pub pending: Option<Pending>,
     /// The last leader that it knew, and its epoch.
     followed: Option<(Epoch, NodeId)>,
     /// Where its log ended when the process started.
     pub end_at_start: Offset,
+}
+
+/// A time in which records linger, or a large operation takes steps. Any input of that time may have decided them.
+pub struct Pending {
+    pub since: Time,
+    /// The longest silence of each broker that one of those inputs has seen.
+    pub silent_ms: BTreeMap<Session, u64>,
 }
 
 /// What a Fetch asks for, and the second in which it was sent.
@@ -124,7 +126,6 @@ impl World {
             let ends_gap = last.is_some_and(|at| now.ms_since(*at) >= MAX_FETCH_SILENCE_MS)
                 && node.raft().is_some_and(|raft| !raft.is_only_voter());
             node.watch.fetched.insert(from, now);
-            node.watch.receiving.remove(&from);
             if ends_gap {
                 node.watch.cut_off_at = now;
                 if node.watch.active_since.is_some() {
@@ -146,31 +147,11 @@ impl World {
         }
     }
 
-    /// Notes that a part of the leader's response has reached a follower.
-    pub fn watch_slow_response(&mut self, leader: NodeId, follower: NodeId) {
-        self.node(leader)
-            .watch
-            .receiving
-            .entry(follower)
-            .or_default();
-    }
-
-    /// Notes the response of another node, before this one handles it.
-    pub fn watch_response(&mut self, id: NodeId, from: NodeId, response: &Response) {
-        let time = self.now;
+    /// Notes the response to a Fetch, before the node handles it.
+    pub fn watch_fetch_response(&mut self, id: NodeId) {
         let node = self.node(id);
-        let follows = matches!(node.raft().map(Raft::role), Some(Role::Follower(_)));
-        let (now, watch) = (node.now(time).time, &mut node.watch);
-        match response {
-            Response::Fetch(_) if follows => watch.fetches_since = None,
-            Response::BeginQuorumEpoch(answer)
-                if let Some(before) = watch.receiving.get_mut(&from)
-                    && let Some(bytes) = reported_bytes(answer).filter(|it| it > before) =>
-            {
-                *before = bytes;
-                watch.reported.insert(from, now);
-            }
-            _ => {}
+        if matches!(node.raft().map(Raft::role), Some(Role::Follower(_))) {
+            node.watch.fetches_since = None;
         }
     }
 
@@ -283,9 +264,30 @@ impl World {
         watch.followed = leader.map(|leader| (epoch, leader)).or(watch.followed);
     }
 
+    fn watch_pending(&mut self, id: NodeId) {
+        let time = self.now;
+        let node = self.node(id);
+        let (now, before) = (node.now(time).time, node.watch.pending.take());
+        let controller = node.core.as_ref().and_then(Core::controller);
+        let controller = controller.filter(|it| it.is_between_steps() || it.has_staged_writes());
+        let Some(known) = controller.and_then(Controller::known_brokers) else {
+            return;
+        };
+        let mut pending = before.unwrap_or(Pending {
+            since: now,
+            silent_ms: BTreeMap::new(),
+        });
+        for (broker, it) in known.committed.iter().chain(known.newest.iter()) {
+            let longest = pending.silent_ms.entry((broker, it.epoch)).or_default();
+            *longest = node.silent_ms((broker, it.epoch), now).max(*longest);
+        }
+        node.watch.pending = Some(pending);
+    }
+
     /// Checks the time limits of a node after each of its inputs.
     pub fn watch_input(&mut self, id: NodeId) {
         self.watch_candidate(id);
+        self.watch_pending(id);
         let (time, session_ms) = (self.now, self.plan.session_timeout_ms);
         let node = self.node(id);
         let controller = node.core.as_ref().and_then(Core::controller);
@@ -301,9 +303,6 @@ impl World {
             (watch.last_step, watch.able_since) = (now, now);
         }
         watch.last_input = now;
-        let first_step = watch.first_step.take();
-        watch.first_step =
-            is_between_steps.then(|| first_step.unwrap_or_else(|| (now, node.heard.clone())));
         let raft = node.core.as_ref().map(Core::raft);
         let contact = raft.and_then(Raft::last_majority_contact);
         if contact.is_some_and(|at| now.ms_since(at) > MAX_FETCH_SILENCE_MS) {
@@ -379,14 +378,7 @@ impl World {
     /// Checks that a leader resigns when it has not heard from a majority for one and a half fetch timeouts
     /// (KAFKA-15489).
     fn check_quorum(&self, id: NodeId, now: Time) {
-        let watch = &self.nodes[&id].watch;
-        let alone_ms = self.silence_ms(id, now, |other| {
-            watch
-                .fetched
-                .get(other)
-                .max(watch.reported.get(other))
-                .copied()
-        });
+        let alone_ms = self.majority_silence_ms(id, now);
         let limit_ms = self.plan.fetch_timeout_ms * 3 / 2;
         assert!(
             alone_ms <= limit_ms,
@@ -396,16 +388,10 @@ impl World {
 
     /// Returns for how long a leader has had no Fetch from a majority.
     pub fn majority_silence_ms(&self, id: NodeId, now: Time) -> u64 {
-        self.silence_ms(id, now, |other| {
-            self.nodes[&id].watch.fetched.get(other).copied()
-        })
-    }
-
-    fn silence_ms(&self, id: NodeId, now: Time, heard: impl Fn(&NodeId) -> Option<Time>) -> u64 {
         let watch = &self.nodes[&id].watch;
         let since = watch.leads_since.map_or(now, |(_, since)| since);
         let others = self.nodes.keys().filter(|other| **other != id);
-        let seen = others.map(|other| heard(other).map_or(since, |at| since.max(at)));
+        let seen = others.map(|other| watch.fetched.get(other).map_or(since, |at| since.max(*at)));
         let mut seen: Vec<Time> = seen.collect();
         seen.sort_unstable_by(|a, b| b.cmp(a));
         let needed = seen.len().div_ceil(2).checked_sub(1);
@@ -447,14 +433,6 @@ impl World {
             );
         }
     }
-}
-
-/// Returns how much of a response has reached a voter, by its own report (`src/raft/slow_leader.rs`).
-fn reported_bytes(answer: &BeginQuorumEpochResponse) -> Option<u64> {
-    const REPORT_TAG: u32 = 10_005;
-    let partition = answer.topics.first()?.partitions.first()?;
-    let report = partition.unknown_tagged_fields.get(REPORT_TAG)?;
-    Some(u64::from_be_bytes(*report.first_chunk()?))
 }
 
 fn needs_no_commit(request: &Request) -> bool {

@@ -17,6 +17,7 @@ use crate::simulation::{
     bugs::PlantedBug,
     core::Core,
     coverage::Mark,
+    crossing::Input,
     network::Kind,
     node::{Asker, Node},
     world::{Event, OLD_NODE, World},
@@ -172,7 +173,8 @@ impl World {
         if let Some(session) = session {
             self.node(to).heartbeats.insert(token, session);
         }
-        self.with(to, life, |core, now| {
+        let input = Input::Request(request.api_key().name());
+        self.give(to, life, input, |core, now| {
             core.on_request(now, received, token, from.version, request)
         });
         let node = self.node(to);
@@ -260,14 +262,7 @@ impl World {
         }
     }
 
-    pub fn on_answer(&mut self, to: Asker, from: NodeId, outcome: Result<Response, SendError>) {
-        // A request does not time out while parts of its response arrive.
-        if let (Err(SendError::TimedOut), Some(at)) = (&outcome, self.links.last_part(to, from)) {
-            let silent_at = at.plus_ms(self.plan.request_timeout_ms);
-            if silent_at > self.now {
-                return self.at(silent_at, Event::Answer { to, from, outcome });
-            }
-        }
+    pub fn on_answer(&mut self, to: Asker, outcome: Result<Response, SendError>) {
         let gives_up = self.plan.has(PlantedBug::RegistrationNotRepeated);
         let node = self.node(to.node);
         if node.life != to.life {
@@ -280,10 +275,15 @@ impl World {
             if gives_up && registers && !done {
                 return;
             }
-            if let Ok(response) = &outcome {
-                self.watch_response(to.node, from, response);
+            if let Ok(Response::Fetch(_)) = &outcome {
+                self.watch_fetch_response(to.node);
             }
-            self.with(to.node, to.life, |core, now| {
+            let core = self.nodes[&to.node].core.as_ref();
+            let input = match outcome {
+                Ok(_) => Input::of_response(to.id, core.is_some_and(|it| it.awaits(from, to.id))),
+                Err(_) => Input::ResponseMissing,
+            };
+            self.give(to.node, to.life, input, |core, now| {
                 core.on_response(now, from, to.id, outcome);
             });
         }

@@ -4,7 +4,6 @@ use kraftd::{
     metadata::brokers::sessions::CHECKS_PER_SESSION,
     protocol::{NodeId, Offset, api::Request, record_batch::RecordBatch, records::MetadataRecord},
     raft::Raft,
-    time::Time,
 };
 
 use crate::simulation::{
@@ -216,17 +215,7 @@ impl World {
     /// shutdown, or if its process has died. The same holds for the registration of another process.
     fn check_fencing(&mut self, id: NodeId, records: &[(Offset, MetadataRecord)]) {
         let node = &self.nodes[&id];
-        // The last step has the record, but the decision was made at the first.
-        let first_step = node.watch.first_step.as_ref();
-        let (now, heard) = match first_step {
-            Some((time, heard)) => (*time, heard),
-            None => (node.now(self.now).time, &node.heard),
-        };
-        // The earliest time at which a lingering record was decided. The last input has appended all older ones.
-        let lingers_since = self
-            .plan
-            .append_linger_ms
-            .map(|ms| Time(node.watch.last_input.min(now).0.saturating_sub(ms * 1000)));
+        let (now, pending) = (node.now(self.now).time, node.watch.pending.as_ref());
         // `watch.ended` has only those of earlier batches.
         let mut unregistered: Vec<NodeId> = Vec::new();
         for (_, record) in records {
@@ -258,19 +247,13 @@ impl World {
             if self.checker.history.may_be_fenced(epoch) {
                 continue;
             }
-            let heard = heard.get(&session);
-            if lingers_since.is_some_and(|since| heard >= Some(&since)) {
-                continue;
-            }
-            // The controller knows nothing about the time before it was active, if it has never heard from the
-            // broker.
-            let since = heard.copied().max(node.watch.active_since);
-            let silent_ms = since.map_or(0, |since| now.ms_since(since));
+            let earlier_ms = pending.and_then(|it| it.silent_ms.get(&session).copied());
+            let silent_ms = node.silent_ms(session, now).max(earlier_ms.unwrap_or(0));
             let timeout_ms = self.plan.session_timeout_ms;
             if self.plan.fences_early && self.has_died(id, session) {
                 if silent_ms < timeout_ms {
                     self.coverage.reach(early);
-                    let alone_ms = self.majority_silence_ms(id, lingers_since.unwrap_or(now));
+                    let alone_ms = self.majority_silence_ms(id, pending.map_or(now, |it| it.since));
                     assert!(
                         early != Mark::FencedEarly || alone_ms <= MAX_MAJORITY_SILENCE_MS,
                         "{id} fences broker {broker} early, and a majority was silent for {alone_ms} ms"
@@ -284,7 +267,7 @@ impl World {
             );
             // Without the wait for the answer, the session would have ended at the check before this one.
             if let Some((at, waited_ms)) = node.watch.answered.get(&session)
-                && heard == Some(at)
+                && node.heard.get(&session) == Some(at)
                 && (1..=*waited_ms).contains(
                     &(timeout_ms + timeout_ms / CHECKS_PER_SESSION).saturating_sub(silent_ms),
                 )
@@ -299,8 +282,7 @@ impl World {
                 _ => false,
             };
             assert!(
-                first_step.is_some()
-                    || lingers_since.is_some()
+                pending.is_some()
                     || !node.inbox.iter().any(is_from) && !node.has_unanswered_heartbeat(session),
                 "{id} fences broker {broker}, whose heartbeat waits for it"
             );

@@ -29,6 +29,7 @@ use crate::simulation::{
     clients::Client,
     core::{Core, load_fetched, load_nothing},
     coverage::{Coverage, Mark},
+    crossing::{Input, POSTPONED_US, Situation},
     links::{Links, Transfer},
     nemesis::Fault,
     network::Network,
@@ -59,12 +60,6 @@ pub enum Event {
     },
     /// A part of a message has crossed its link.
     Part(Box<Transfer>),
-    /// This many bytes of a response have arrived, and more will follow.
-    SlowResponse {
-        to: Asker,
-        from: NodeId,
-        bytes: u64,
-    },
     Disconnect {
         node: NodeId,
         life: u64,
@@ -161,6 +156,7 @@ pub enum Event {
     Client(NodeId),
     Propose,
     RemoveVoter,
+    Visit,
     Fault(Fault),
     Heal,
     Rest,
@@ -295,6 +291,9 @@ impl World {
         if !world.plan.controllers {
             world.after(0, Event::Propose);
         }
+        if world.plan.is_crossed {
+            world.after(0, Event::Visit);
+        }
         for fault in world.plan.faults.keys().copied().collect::<Vec<_>>() {
             world.schedule_fault(fault);
         }
@@ -377,6 +376,9 @@ impl World {
         if let Some(until) = self.pause_of(&event) {
             return self.at(until, event);
         }
+        if self.postpones(&event) {
+            return self.after(POSTPONED_US, event);
+        }
         self.open_link(&event);
         if self.receive(&mut event) {
             return;
@@ -395,25 +397,21 @@ impl World {
                 arrived,
             } => self.on_request(to, from, request, arrived.unwrap_or_default()),
             Event::Answer { to, from, outcome } => match self.nodes.contains_key(&to.node) {
-                true => self.on_answer(to, from, outcome),
+                true => self.on_answer(to, outcome),
                 false => self.on_client_answer(to, from, outcome),
             },
             Event::Part(transfer) => self.on_part(transfer),
-            Event::SlowResponse { to, from, bytes } => {
-                self.watch_slow_response(from, to.node);
-                self.with(to.node, to.life, |core, now| {
-                    core.on_slow_response(now, from, bytes)
-                });
-            }
             Event::Disconnect { node, life, peer } => {
-                self.with(node, life, |core, now| core.on_disconnect(now, peer));
+                self.give(node, life, Input::Disconnected, |core, now| {
+                    core.on_disconnect(now, peer)
+                });
             }
             Event::BrokerConnection {
                 node,
                 life,
                 session,
                 event,
-            } => self.with(node, life, |core, now| {
+            } => self.give(node, life, Input::BrokerConnection, |core, now| {
                 core.controller_mut()
                     .on_broker_connection(now, session, event);
             }),
@@ -427,9 +425,11 @@ impl World {
             Event::DiskRested { node, life, at } => self.on_disk_rested(node, life, at),
             Event::Log { node, life, event } => self.on_log(node, life, event),
             Event::Resume { node, life } => self.on_resume(node, life),
-            Event::Planned { node, life, job } => self.with(node, life, |core, now| {
-                core.controller_mut().on_planned(now, job.run());
-            }),
+            Event::Planned { node, life, job } => {
+                self.give(node, life, Input::Planned, |core, now| {
+                    core.controller_mut().on_planned(now, job.run());
+                })
+            }
             Event::SnapshotDone {
                 node,
                 life,
@@ -454,6 +454,9 @@ impl World {
                 if self.node(node).wake_at == Some(at) {
                     self.node(node).wake_at = None;
                     self.watch_wake(node);
+                    let situations = self.node(node).core.as_ref().map(Situation::of);
+                    self.coverage
+                        .cross(Input::Timeout, situations.unwrap_or_default());
                     self.with(node, life, |_, _| {});
                 }
             }
@@ -478,6 +481,7 @@ impl World {
                 }
             }
             Event::RemoveVoter => self.remove_voter(),
+            Event::Visit => self.visit(),
             Event::Heal => self.heal(),
             Event::Rest => self.rested_at = self.nodes.values().map(Node::end).max(),
         }

@@ -21,7 +21,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{LinkContext, failure::Failure, slow_response::Parts};
+use super::{LinkContext, failure::Failure};
 use crate::{
     server::{metrics::Traffic, security::Stream},
     transport::random_text,
@@ -39,7 +39,6 @@ const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 pub(super) struct Connection {
     stream: Stream,
     received: BytesMut,
-    parts: Arc<Parts>,
     next_correlation_id: i32,
     served: Vec<ApiVersion>,
     traffic: Arc<Traffic>,
@@ -57,7 +56,6 @@ impl Connection {
     /// Finds out what the peer serves, and authenticates if the controllers use SASL.
     pub(super) async fn open(
         stream: Stream,
-        parts: Arc<Parts>,
         context: &LinkContext,
         client_id: &str,
     ) -> Result<Connection, Failure> {
@@ -65,7 +63,6 @@ impl Connection {
         let mut connection = Connection {
             stream,
             received: BytesMut::new(),
-            parts,
             next_correlation_id: 0,
             served: Vec::new(),
             traffic: context.traffic.clone(),
@@ -193,7 +190,6 @@ impl Connection {
             if let Some(frame) = frame::split(&mut self.received, MAX_RESPONSE_BYTES)? {
                 return Ok(frame);
             }
-            self.parts.set_bytes(self.received.len());
             frame::make_room(&mut self.received);
             if self.stream.read_buf(&mut self.received).await? == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());

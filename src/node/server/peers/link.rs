@@ -27,12 +27,7 @@ use tokio::{
 };
 use tracing::{info, warn};
 
-use super::{
-    LinkContext, PeerAddress,
-    connection::Connection,
-    failure::Failure,
-    slow_response::{Parts, unless_silent},
-};
+use super::{LinkContext, PeerAddress, connection::Connection, failure::Failure};
 use crate::server::{input::Input, listener, security::Stream};
 
 /// How long a link is idle without a connection before it opens one in advance.
@@ -129,7 +124,6 @@ pub(super) struct Link {
     connected_at: Instant,
     /// When that connection has last proven to work.
     worked_at: Instant,
-    parts: Arc<Parts>,
     /// The running lookup of the name, which saves its result in `known`. It may take longer than a request.
     lookup: Option<JoinHandle<io::Result<()>>>,
 }
@@ -183,7 +177,6 @@ impl Link {
             answered_at: None,
             connected_at: Instant::now(),
             worked_at: Instant::now(),
-            parts: Arc::default(),
             lookup: None,
         }
     }
@@ -251,31 +244,24 @@ impl Link {
         newer: impl Future<Output = ()>,
     ) -> Result<Response, SendError> {
         let (doubted, was_connected) = (self.doubted(), connection.is_some());
-        let (replicates, parts) = (self.purpose == Purpose::Replication, self.parts.clone());
-        let is_replaced = async {
-            newer.await;
-            // If each new Fetch ended the attempt to connect, a slow one would never succeed.
-            was_connected || parts.bytes() > 0
-        };
+        // If each new Fetch ended the attempt to connect, a slow one would never succeed.
+        let is_replaceable = was_connected && self.purpose == Purpose::Replication;
         let outcome = tokio::select! {
             biased;
             outcome = self.exchange(connection, outgoing) => Some(outcome),
-            true = is_replaced, if replicates => None,
+            () = newer, if is_replaceable => None,
             () = doubted, if was_connected => None,
         };
-        parts.set_bytes(0);
         connection.take_if(|_| outcome.is_none());
         outcome.unwrap_or(Err(SendError::TimedOut))
     }
 
-    /// Ends when another connection has timed out, and nothing has arrived on this one meanwhile.
+    /// Ends when another connection has timed out, and no response has arrived on this one meanwhile.
     fn doubted(&self) -> impl Future<Output = ()> + use<> {
         let mut silent_since = self.context.silent_since.subscribe();
-        let (worked_at, parts) = (self.worked_at, self.parts.clone());
+        let worked_at = Some(self.worked_at);
         async move {
-            let is_doubted =
-                |since: &Option<Instant>| *since > Some(worked_at) && parts.bytes() == 0;
-            let _sender_lives = silent_since.wait_for(is_doubted).await;
+            let _sender_lives = silent_since.wait_for(|since| *since > worked_at).await;
         }
     }
 
@@ -317,18 +303,8 @@ impl Link {
             ..
         } = &*context;
         let limit = context.request_timeout + held(request);
-        let (peer, purpose, parts) = (self.address.id, self.purpose, self.parts.clone());
-        let begun = Instant::now();
-        let report = || {
-            if let (Some(peer), Purpose::Replication) = (peer.node(), purpose) {
-                context.inbox.push(Input::PartialResponse {
-                    peer,
-                    bytes: parts.bytes(),
-                });
-            }
-        };
-        let attempt = self.attempt(connection, outgoing, limit);
-        let attempt = unless_silent(attempt, &parts, limit, report).await;
+        let (peer, begun) = (self.address.id, Instant::now());
+        let attempt = timeout(limit, self.attempt(connection, outgoing, limit)).await;
         let now_ms = clock.now().wall_clock_ms;
         let failure = match attempt.unwrap_or(Err(Failure::TimedOut(limit))) {
             Ok(response) => {
@@ -450,10 +426,8 @@ impl Link {
             Some(tls) => tls.connect(socket, &self.address.host).await?,
             None => Stream::Plain(socket),
         };
-        let connection =
-            Connection::open(stream, self.parts.clone(), &self.context, &self.client_id).await?;
+        let connection = Connection::open(stream, &self.context, &self.client_id).await?;
         (self.connected_at, self.worked_at) = (Instant::now(), Instant::now());
-        self.parts.set_bytes(0);
         // Without SASL, a new connection does not show that the peer serves this node.
         if self.context.login.is_some() || !self.known.refuses_requests.load(Ordering::Relaxed) {
             self.reached();

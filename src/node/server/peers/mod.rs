@@ -16,7 +16,6 @@
 mod connection;
 mod failure;
 mod link;
-mod slow_response;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
