@@ -34,9 +34,6 @@ impl Raft {
         {
             ballots.on_request_ended(voter);
         }
-        if let (Purpose::Replicate, Err(SendError::TimedOut)) = (purpose, &outcome) {
-            self.response_size.on_timeout();
-        }
 
         // A stranger may answer at a voter's address. So judge the peer before its epoch is believed.
         let response = outcome.as_ref().ok();

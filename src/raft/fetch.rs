@@ -246,16 +246,23 @@ impl Raft {
             return self.reply(token, response);
         }
         let response = self.fetch_response(fetch.inbound, ErrorCode::NONE, Some(position));
+        let has_records = position == FetchPosition::Valid && fetch.offset < self.served_end();
+        let mut max_bytes = fetch.max_bytes;
         if let Role::Leader(leader) = &mut self.role {
             leader.progress.tell_high_watermark(fetch.replica);
+            if has_records {
+                max_bytes = leader
+                    .progress
+                    .next_records(fetch.replica, fetch.offset, max_bytes);
+            }
         }
-        if position == FetchPosition::Valid && fetch.offset < self.served_end() {
+        if has_records {
             self.effects.push_back(Effect::Disk(DiskJob::ReplyFetch {
                 token,
                 response,
                 from: fetch.offset,
                 end: self.served_end(),
-                max_bytes: fetch.max_bytes,
+                max_bytes,
             }));
         } else {
             self.reply(token, response);

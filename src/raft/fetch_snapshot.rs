@@ -75,8 +75,13 @@ impl Raft {
                 {
                     leader.progress.on_fetch_snapshot(now, replica, position);
                 }
+                let asked = usize::try_from(request.max_bytes).unwrap_or(0);
+                let mut max_bytes = asked.clamp(1, MAX_CHUNK_BYTES);
                 if let Role::Leader(leader) = &mut self.role {
-                    leader.progress.begin_catch_up(now, replica, id.offset);
+                    max_bytes =
+                        leader
+                            .progress
+                            .next_chunk(now, replica, (id.offset, position), max_bytes);
                 }
 
                 // Raft reads no file. The caller adds the bytes.
@@ -88,13 +93,12 @@ impl Raft {
                     epoch: id.epoch,
                     ..Default::default()
                 };
-                let asked = usize::try_from(request.max_bytes).unwrap_or(0);
                 let read = SnapshotRead {
                     token,
                     response: self.snapshot_response(inbound, TOPIC, answer),
                     id,
                     position,
-                    max_bytes: asked.clamp(1, MAX_CHUNK_BYTES),
+                    max_bytes,
                 };
                 self.effects.push_back(Effect::ReplyFetchSnapshot(read));
             }
@@ -174,9 +178,7 @@ impl Raft {
         FetchSnapshotRequest {
             cluster_id: Some(self.options.cluster_id.clone()),
             replica_id: self.options.node_id,
-            max_bytes: self
-                .response_size
-                .max_bytes(self.options.fetch_snapshot_max_bytes),
+            max_bytes: i32::try_from(self.options.fetch_snapshot_max_bytes).unwrap_or(i32::MAX),
             topics: vec![RequestTopicSnapshot {
                 name: TOPIC.to_owned(),
                 partitions: vec![RequestPartitionSnapshot {

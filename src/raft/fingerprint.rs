@@ -35,7 +35,6 @@ impl Raft {
             leader_address,
             told_leader,
             requests,
-            response_size: _,
             parked,
             leader_heard_at: _,
             next_early_election,
@@ -88,7 +87,12 @@ impl Raft {
                 let yields = prospective.yield_until > now.time;
                 let checks_leader = prospective.checks_leader;
                 (yields, &prospective.rivals, prospective.lost, checks_leader).hash(hasher);
-                (&prospective.ballots, &prospective.strangers).hash(hasher);
+                (
+                    &prospective.ballots,
+                    &prospective.strangers,
+                    prospective.download,
+                )
+                    .hash(hasher);
             }
             Role::Candidate(candidate) => candidate.ballots.hash(hasher),
             Role::Leader(leader) => {

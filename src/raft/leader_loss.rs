@@ -94,7 +94,7 @@ impl Raft {
         let first_ms = self.options.retry_backoff_ms;
         let max_ms = self.options.election_timeout_ms;
         let wait_ms = match lost {
-            // This voter is too far behind to win, and a change of its role would restart the download.
+            // This voter is too far behind to win.
             LeaderLoss::Disconnected if follower.download.is_some() => return,
             LeaderLoss::Disconnected => 0,
             // A resigning leader names its successors in its next message. If all voters stood for election before

@@ -102,7 +102,6 @@ use invariants::PreviousState;
 use parked::Parked;
 use requests::Requests;
 pub use requests::{Peer, Purpose, RequestId};
-use response_size::ResponseSize;
 pub use role::{Candidate, Follower, Leader, Prospective, Resigned, Role, Unattached};
 pub use status::{
     ForeignNode, LeaderLossCause, MAX_FETCH_SILENCE_MS, ReplicaProgress, StandingStatus, Status,
@@ -206,7 +205,6 @@ pub struct Raft {
     /// The leader and epoch of the last [`Effect::LeaderChanged`].
     told_leader: (Option<NodeId>, Epoch),
     requests: Requests,
-    response_size: ResponseSize,
     parked: Parked,
     /// When this node has last heard from its leader, or has first learned of it.
     leader_heard_at: Time,
@@ -327,7 +325,6 @@ impl Raft {
             committed_at_start,
             leader_address: None,
             told_leader: (None, state.epoch),
-            response_size: ResponseSize::default(),
             parked: Parked::default(),
             leader_heard_at: now.time,
             next_early_election: now.time,

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, mem};
 use kraftd_base::time::{Now, Time};
 use kraftd_protocol::{NodeId, Offset, ReplicaKey, Uuid};
 
-use super::voters::VoterSet;
+use super::{response_size::ResponseSize, voters::VoterSet};
 
 /// An observer that has not fetched for this long is forgotten.
 const OBSERVER_SESSION_MS: u64 = 5 * 60 * 1000;
@@ -28,12 +28,17 @@ struct CatchUp {
     /// The end of the snapshot, and later the replica's fetch offset.
     needs: Offset,
     expires: Time,
+    chunk_size: ResponseSize,
 }
 
 impl CatchUp {
     fn new(now: Now, needs: Offset) -> CatchUp {
         let expires = now.time.plus_ms(CATCH_UP_SESSION_MS);
-        CatchUp { needs, expires }
+        CatchUp {
+            needs,
+            expires,
+            chunk_size: ResponseSize::default(),
+        }
     }
 }
 
@@ -59,6 +64,7 @@ pub(super) struct Replica {
     last_progress: Option<Time>,
     /// The position in its last FetchSnapshot request.
     snapshot_position: u64,
+    response_size: ResponseSize,
 }
 
 impl Replica {
@@ -81,6 +87,9 @@ impl Replica {
             // It now has everything that the leader had at its previous Fetch.
             self.last_caught_up_ms = self.last_caught_up_ms.max(self.last_fetch_ms);
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
+        }
+        if end >= self.leader_end {
+            self.response_size.on_caught_up();
         }
         if end >= leader_end || end > self.end {
             self.last_progress = Some(now.time);
@@ -210,13 +219,29 @@ impl Progress {
         }
     }
 
-    /// Records that a replica fetches the snapshot that ends at `end`, and so will need the log from there.
-    pub(crate) fn begin_catch_up(&mut self, now: Now, replica: ReplicaKey, end: Offset) {
-        self.catching_up
-            .retain(|key, it| *key != replica && now.time < it.expires);
+    /// Records that a replica fetches the snapshot that ends at `end`, and so will need the log from there. Returns how
+    /// much of the `asked` bytes it gets from this position.
+    pub(crate) fn next_chunk(
+        &mut self,
+        now: Now,
+        replica: ReplicaKey,
+        (end, position): (Offset, u64),
+        asked: usize,
+    ) -> usize {
+        self.catching_up.retain(|_, it| now.time < it.expires);
+        let before = self.catching_up.remove(&replica);
+        let mut chunk_size = before.map(|it| it.chunk_size).unwrap_or_default();
+        let max_bytes = chunk_size.limit((end, position), asked);
         if self.catching_up.len() < MAX_OBSERVERS {
-            self.catching_up.insert(replica, CatchUp::new(now, end));
+            self.catching_up.insert(
+                replica,
+                CatchUp {
+                    chunk_size,
+                    ..CatchUp::new(now, end)
+                },
+            );
         }
+        max_bytes
     }
 
     /// Returns the offsets from which replicas need the log, if they catch up from a snapshot.
@@ -258,11 +283,28 @@ impl Progress {
 
     pub(crate) fn tell_high_watermark(&mut self, replica: ReplicaKey) {
         let told = self.high_watermark.unwrap_or(Offset::NONE);
-        if let Some(voter) = self.voter_mut(replica) {
-            voter.told_high_watermark = told;
-        } else if let Some(observer) = self.observers.get_mut(&replica) {
-            observer.told_high_watermark = told;
+        if let Some(known) = self.tracked_mut(replica) {
+            known.told_high_watermark = told;
         }
+    }
+
+    /// Takes note that a replica gets the records from `start` on. Returns how much of the `asked` bytes it gets.
+    pub(crate) fn next_records(
+        &mut self,
+        replica: ReplicaKey,
+        start: Offset,
+        asked: usize,
+    ) -> usize {
+        let known = self.tracked_mut(replica);
+        known.map_or(asked, |it| it.response_size.limit((start, 0), asked))
+    }
+
+    fn tracked_mut(&mut self, key: ReplicaKey) -> Option<&mut Replica> {
+        let voter = self
+            .voters
+            .get_mut(&key.id)
+            .filter(|_| self.voter_set.has(key));
+        voter.or_else(|| self.observers.get_mut(&key))
     }
 
     fn replica_mut(&mut self, now: Now, key: ReplicaKey) -> Option<&mut Replica> {

@@ -87,7 +87,7 @@ impl Raft {
                 ..Default::default()
             },
             max_wait_ms,
-            max_bytes: self.response_size.max_bytes(self.options.fetch_max_bytes),
+            max_bytes: i32::try_from(self.options.fetch_max_bytes).unwrap_or(i32::MAX),
             topics: vec![FetchTopic {
                 topic: TOPIC.to_owned(),
                 topic_id: TOPIC_ID,
@@ -202,9 +202,6 @@ impl Raft {
             follower.early_election_at = None;
             follower.leader_has_answered = true;
             follower.lost = None;
-            let took_ms = now.time.ms_since(self.leader_heard_at);
-            self.response_size
-                .on_response(took_ms, self.options.fetch_timeout_ms);
             self.on_leader_heard(now);
             self.early_elections = 0;
             self.failures = Default::default();

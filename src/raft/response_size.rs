@@ -1,32 +1,30 @@
-//! How much a follower asks for in one Fetch or FetchSnapshot. A response counts only if it is complete within the fetch
-//! timeout. So a follower behind a slow link asks for less, or it could never catch up. A single batch is never split.
+//! How much a leader sends to a replica in one response. Voters and brokers drop a response that is incomplete at their
+//! timeout, and repeat the request. They then get less, or they could never catch up over a slow link. A batch is never
+//! split.
 
-/// Each step divides the configured size by four.
-const BITS_PER_STEP: u32 = 2;
-const MAX_STEPS: u32 = 4;
-const LEAST_BYTES: usize = 16 << 10;
+use kraftd_protocol::Offset;
+
+/// The limit after no repeated request, after one, and after more.
+const MAX_BYTES: [usize; 3] = [usize::MAX, 256 << 10, 64 << 10];
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ResponseSize {
-    steps: u32,
+    /// Where the last response began: at an offset of the log, or at a byte of the snapshot that ends there.
+    last_start: Option<(Offset, u64)>,
+    repeats: usize,
 }
 
 impl ResponseSize {
-    /// Returns the limit for the next request.
-    pub(crate) fn max_bytes(self, configured: usize) -> i32 {
-        let bytes = (configured >> (self.steps * BITS_PER_STEP)).max(LEAST_BYTES);
-        i32::try_from(bytes.min(configured)).unwrap_or(i32::MAX)
-    }
-
-    pub(crate) fn on_timeout(&mut self) {
-        self.steps = MAX_STEPS.min(self.steps + 1);
-    }
-
-    /// Goes one step back if a response of that size would also have arrived with time to spare.
-    pub(crate) fn on_response(&mut self, took_ms: u64, timeout_ms: u64) {
-        if took_ms << BITS_PER_STEP < timeout_ms * 3 / 4 {
-            self.steps = self.steps.saturating_sub(1);
+    /// Takes note of the next response, and returns how much of the `asked` bytes it may have.
+    pub(crate) fn limit(&mut self, start: (Offset, u64), asked: usize) -> usize {
+        if self.last_start.replace(start) == Some(start) {
+            self.repeats = (self.repeats + 1).min(MAX_BYTES.len() - 1);
         }
+        asked.min(MAX_BYTES[self.repeats])
+    }
+
+    pub(crate) fn on_caught_up(&mut self) {
+        self.repeats = 0;
     }
 }
 
@@ -35,33 +33,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeouts_shrink_the_responses_and_quick_ones_restore_them() {
+    fn each_repeated_request_gets_less_until_the_replica_has_caught_up() {
         let mut size = ResponseSize::default();
-        let kibibytes = [
-            None,
-            None,
-            None,
-            None,
-            None,
-            Some(400),
-            Some(300),
-            Some(9),
-            Some(9),
-            Some(9),
-            Some(9),
-        ]
-        .map(|took_ms| {
-            match took_ms {
-                None => size.on_timeout(),
-                Some(ms) => size.on_response(ms, 2_000),
-            }
-            size.max_bytes(1 << 20) >> 10
-        });
-        assert_eq!(
-            kibibytes,
-            [256, 64, 16, 16, 16, 16, 16, 64, 256, 1024, 1024]
-        );
-        size.on_timeout();
-        assert_eq!(size.max_bytes(100), 100);
+        let kibibytes =
+            [0, 5, 5, 7, 7, 7, 9].map(|offset| size.limit((Offset(offset), 0), 1 << 20) >> 10);
+        assert_eq!(kibibytes, [1024, 1024, 256, 256, 64, 64, 64]);
+        assert_eq!(size.limit((Offset(9), 0), 100), 100);
+        size.on_caught_up();
+        assert_eq!(size.limit((Offset(10), 0), 1 << 20), 1 << 20);
     }
 }

@@ -44,6 +44,8 @@ pub struct Prospective {
     pub(super) rivals: BTreeSet<NodeId>,
     /// Why the previous leader is considered lost. `None` if it timed out or there was none.
     pub(super) lost: Option<LeaderLoss>,
+    /// What it was downloading from that leader. It goes on with that if it returns.
+    pub(super) download: Option<Download>,
     /// Whether the leader's connection has broken, and the leader has neither answered nor refused a new one. Only the
     /// fetch timeout can then start an election.
     pub(super) checks_leader: bool,
@@ -139,7 +141,7 @@ pub struct Leader {
     pub(super) announced: bool,
     /// When this node's disk last completed a write, or had nothing left to write.
     pub(super) last_disk_progress: Time,
-    /// The same, without the slow writes that the followers have overtaken.
+    /// When this node's disk last completed a write that was quick, or that the followers had not overtaken.
     pub(super) disk_kept_up_at: Time,
     /// When each voter last answered BeginQuorumEpoch.
     pub(super) last_begin_ack: BTreeMap<NodeId, Time>,

@@ -99,15 +99,25 @@ impl Raft {
         }
     }
 
-    /// Returns when a leader resigns because its disk has stalled, or stays slow. The other voters can commit records
-    /// without this disk. But the records that it has not written pile up in memory, and replicas that need older
-    /// records wait for it.
-    fn disk_lost_at(&self) -> Option<Time> {
-        let behind = !self.is_only_voter() && self.durable_end < self.log.end;
-        let leader = self.role.as_leader().filter(|_| behind)?;
+    /// Returns when a leader resigns because its disk has stalled or stays slow, and the reason. The other voters can
+    /// commit records without this disk. But the records that it has not written pile up in memory, and replicas that
+    /// need older records wait for it.
+    fn disk_lost_at(&self, leader: &Leader) -> [(Option<Time>, &'static str); 2] {
+        let is_behind = !self.is_only_voter() && self.durable_end < self.log.end;
         let stalled_at = leader.last_disk_progress.plus_ms(self.check_quorum_ms());
-        let slow_ms = SLOW_DISK_FOR * self.options.fetch_timeout_ms;
-        Some(stalled_at.min(leader.disk_kept_up_at.plus_ms(slow_ms)))
+        let slow_at = leader
+            .disk_kept_up_at
+            .plus_ms(SLOW_DISK_FOR * self.options.fetch_timeout_ms);
+        [
+            (
+                is_behind.then_some(stalled_at),
+                "no disk write has completed in time",
+            ),
+            (
+                is_behind.then_some(slow_at),
+                "its disk stays much slower than those of its followers",
+            ),
+        ]
     }
 
     /// Takes note that a leader's disk has completed a write, or is idle.
@@ -115,7 +125,7 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else {
             return;
         };
-        // The followers have then fetched and synced later records during this one write, so their disks are faster.
+        // If the followers have committed later records during this one write, their disks are faster.
         let is_overtaken = self.high_watermark > Some(self.durable_end);
         let took_ms = now.time.ms_since(leader.last_disk_progress);
         if !is_overtaken || took_ms <= self.options.fetch_timeout_ms / 2 {
@@ -309,9 +319,8 @@ impl Raft {
                 quorum_lost_at,
                 "it timed out waiting for a majority of the voters to fetch its records",
             ),
-            (self.disk_lost_at(), "no disk write has completed in time"),
         ];
-        let ends = reasons.into_iter();
+        let ends = reasons.into_iter().chain(self.disk_lost_at(leader));
         let ends = ends.filter_map(|(at, why)| Some((at?, Step::Resign(why))));
         ends.min_by_key(|(at, _)| *at)
     }

@@ -166,10 +166,10 @@ impl Raft {
     /// Starts a round of pre-votes. The quorum state stays as it is.
     pub(super) fn become_prospective(&mut self, now: Now, why: &str) {
         assert!(self.may_elect(), "this node must not start an election");
-        let lost = match &self.role {
-            Role::Follower(follower) => follower.lost.map(LeaderLoss::after_role_change),
-            Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
-            Role::Leader(_) | Role::Resigned(_) => None,
+        let (lost, download) = match &self.role {
+            Role::Follower(it) => (it.lost.map(LeaderLoss::after_role_change), it.download),
+            Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => (None, None),
+            Role::Leader(_) | Role::Resigned(_) => (None, None),
         };
         let is_silent = self.is_leader_silent(now);
         let role = Role::Prospective(Prospective {
@@ -177,6 +177,7 @@ impl Raft {
             election_at: self.election_deadline(now),
             yield_until: self.await_all_pre_votes_until(now),
             lost,
+            download,
             checks_leader: lost == Some(LeaderLoss::Disconnected) && !is_silent,
             rivals: Default::default(),
             strangers: Default::default(),
@@ -213,12 +214,14 @@ impl Raft {
             "a node does not follow itself"
         );
 
-        // After a failed pre-vote, a voter follows its old leader again without having heard from it. So keep `lost`
-        // and `leader_heard_at`.
-        let lost = match &self.role {
-            Role::Prospective(prospective) if self.state.leader == Some(leader) => prospective.lost,
-            Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => None,
-            Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => None,
+        // After a failed pre-vote, a voter follows its old leader again without having heard from it. So keep `lost`,
+        // the download and `leader_heard_at`.
+        let (lost, download) = match &self.role {
+            Role::Prospective(it) if self.state.leader == Some(leader) => {
+                (it.lost, it.download.filter(|_| epoch == self.state.epoch))
+            }
+            Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) => (None, None),
+            Role::Leader(_) | Role::Follower(_) | Role::Resigned(_) => (None, None),
         };
         if self.leader() != Some((leader, epoch)) {
             self.leader_heard_at = now.time;
@@ -237,7 +240,7 @@ impl Raft {
             told_high_watermark: Offset::NONE,
             leader_has_our_log: false,
             leader_end: LeaderEnd::Unknown,
-            download: None,
+            download,
             membership_requested_at: now.time,
             next_membership_request_at: now.time.plus_ms(self.options.fetch_timeout_ms),
             told_kraft_versions: None,

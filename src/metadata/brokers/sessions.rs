@@ -19,7 +19,7 @@ const MAX_GAP: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy)]
 struct Contact {
     at: Time,
-    /// That time, plus the later time that does not count against the session.
+    /// When its timeout begins. That is later than `at` if this controller was out of reach since.
     counts_from: Time,
 }
 

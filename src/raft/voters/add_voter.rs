@@ -191,7 +191,7 @@ impl Raft {
         self.send(from, Purpose::Announce(None), question);
     }
 
-    /// Adds the new voter if this is its answer that it is the replica which the leader asked for.
+    /// Adds the joining voter if it is `from`. That node has just confirmed its directory id.
     pub(crate) fn complete_addition(&mut self, from: NodeId) {
         if let Some(joining) = self.joining(from).cloned()
             && let Some(kraft_versions) = joining.kraft_versions

@@ -86,7 +86,8 @@ impl Raft {
     /// Returns whether this node knows of a change of the voters that has begun, and is not committed.
     pub fn is_changing_voters(&self) -> bool {
         let has_begun = self.role.as_leader().is_some_and(|it| it.change.is_some());
-        has_begun || self.committed_end() <= self.history.newest_offset()
+        let newest = self.history.newest_offset();
+        has_begun || self.high_watermark.is_some_and(|end| end <= newest)
     }
 
     /// Begins a change for which the leader now waits.

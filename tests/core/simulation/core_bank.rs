@@ -76,7 +76,7 @@ fn finds_a_snapshot_that_ends_within_a_batch() {
 #[test]
 #[ignore = "scripts/bug-bank.sh builds the bug in"]
 fn finds_a_start_without_the_first_snapshot() {
-    finds("KAFKA-14240", "for the same all the time", |seed| Plan {
+    finds("KAFKA-14240", "is kept busy with nothing", |seed| Plan {
         nodes: 3,
         ..plain(seed)
             .with(Fault::Snapshot, 500)
@@ -338,12 +338,6 @@ fn finds_a_move_to_another_target() {
 /// The usual seeds must find these bugs.
 fn lasting(seed: u64) -> Plan {
     Plan::with_lasting_faults(seed % liveness::SEEDS)
-}
-
-#[test]
-#[ignore = "scripts/bug-bank.sh builds the bug in"]
-fn finds_a_resigned_leader_that_wins_again() {
-    finds("ResignedLeaderHurries", "committed within", lasting);
 }
 
 #[test]

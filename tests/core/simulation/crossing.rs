@@ -19,11 +19,14 @@ use crate::simulation::{
     nemesis::Fault,
     plan::Plan,
     run_seeds, seeds,
+    watch::MAX_SUMMED_BYTES,
     world::{Event, World},
 };
 
 pub const SEEDS: u64 = 100;
 pub const POSTPONED_US: u64 = 20_000;
+/// In this time, the leader usually deletes the log that a follower needs.
+const PAUSE_MS: u64 = 4_000;
 /// The mean time between two visits.
 const VISIT_EVERY_US: u64 = 15_000;
 
@@ -120,15 +123,17 @@ impl Plan {
     /// The plan of a seed with all features at once, and with slow steps.
     pub fn crossed(seed: u64) -> Plan {
         let plan = Plan::with_processes(seed).with_voters_in_log().mixed();
-        Plan {
+        let plan = Plan {
             is_crossed: true,
             nodes: plan.nodes.max(3),
             new_addresses: true,
             moves: true,
             many_shutdowns: seed.is_multiple_of(2),
             partitions_per_step: 2,
-            // With less, `check_log_length` would allow no snapshot to fail.
-            snapshot_bytes: 10_001,
+            // With less, no snapshot could fail.
+            snapshot_bytes: MAX_SUMMED_BYTES as u64 + 1,
+            // With one batch for each round trip, the quorum could not keep up with the visits.
+            fetch_max_bytes: 1 << 20,
             propose_every_ms: 50,
             faults_until_ms: 30_000,
             ends_at_ms: 55_000,
@@ -137,6 +142,18 @@ impl Plan {
                 .with(Fault::Reset, 300)
                 .with(Fault::Blackout, 10_000)
                 .with(Fault::Partition, 4_000)
+        };
+        if plan.nodes < 5 {
+            return plan;
+        }
+        // One of five voters can fall behind the log while the others go on. The leader would keep its log for a slow
+        // broker.
+        Plan {
+            faults: [(Fault::Kill, 4_000)].into(),
+            down_ms: 500,
+            snapshot_bytes: 1_000,
+            observer_pause_ms: 20,
+            ..plan
         }
     }
 }
@@ -237,6 +254,16 @@ impl World {
             situations = Situation::of(core);
             handle(core, now);
         });
+        // This follower has just got new voters. It will need a snapshot before it learns of their commit.
+        let has_begun = !situations.contains(&Situation::ChangeOfVoters)
+            && self.nodes[&id]
+                .raft()
+                .is_some_and(|it| it.is_changing_voters() && !it.is_leader());
+        let may_pause = self.plan.is_crossed && !self.healed && self.nodes.len() == 5;
+        let now = self.now;
+        if has_begun && may_pause && !self.nodes.values().any(|it| it.is_stalled(now)) {
+            self.node(id).pause(now.plus_ms(PAUSE_MS));
+        }
         self.coverage.cross(input, situations);
     }
 

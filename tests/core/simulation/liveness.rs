@@ -49,7 +49,7 @@ pub enum Lasting {
     FarAndSlowMinority,
     /// All voters send equally slowly, also to the brokers. A large write need not commit, but the next ones must.
     SlowLinks,
-    /// All followers need most of the fetch timeout for a sync. A minority may be down.
+    /// All followers need about a fetch timeout for a sync. A minority may be down.
     SlowFollowers,
 }
 
@@ -91,16 +91,17 @@ fn writes_commit_despite_lasting_faults() {
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn seeds_at_the_limits_of_the_promise_pass() {
     for (seed, case) in [
-        (1_203, Mark::LeaderNotedAfterOtherVote),
-        (3_407, Mark::VoterKeptForHistoryId),
-        (3_931, Mark::LargeWriteHeld),
-        (111_518, Mark::GapInAllFetches),
-        (647_478_346, Mark::DeposedByLatePreVote),
+        (100_008, Mark::GapInAllFetches),
+        (100_700, Mark::LargeWriteHeld),
+        (106_535, Mark::VoterKeptForHistoryId),
+        (118_815, Mark::LeaderNotedAfterOtherVote),
     ] {
         run_case(Plan::with_lasting_faults(seed), case);
     }
-    // This seed has met the case of 3,931 by chance.
-    run(Plan::with_lasting_faults(1_499));
+    // These seeds have met such cases by chance. The script `late_pre_vote.txt` keeps that of the last one.
+    for seed in [1_203, 1_499, 3_407, 3_931, 111_518, 647_478_346] {
+        run(Plan::with_lasting_faults(seed));
+    }
 }
 
 /// Seed 650 has met such a leader by chance. In seed 200,584, it was elected again before a follower knew of its
@@ -188,8 +189,8 @@ struct Promise {
     faults: String,
     /// The links of these voters are sound, or as good as any.
     healthy: Vec<NodeId>,
-    /// Whether each large write commits, and no healthy voter loses its office.
-    carries_large_writes: bool,
+    /// Whether a write is under way that no link may be able to carry. It may cost a healthy voter its office.
+    is_overloaded: bool,
     /// The healthy voter that leads, once there is one.
     leader: Option<(NodeId, Epoch)>,
     /// Whether another voter got a pre-vote for a later epoch before that leader began. It may still open that epoch,
@@ -209,7 +210,7 @@ impl World {
         let mut promise = Promise {
             faults: format!("{lasting:?}"),
             healthy: self.node_ids(),
-            carries_large_writes: lasting != Lasting::SlowLinks,
+            is_overloaded: false,
             leader: None,
             has_rival: false,
             limit_ms: timeout_ms,
@@ -228,11 +229,15 @@ impl World {
             "the lasting faults begin"
         );
         for _ in 0..LARGE_WRITES {
-            match promise.carries_large_writes {
-                true => self.commit_large_write(&mut promise),
-                false => self.try_large_write(&mut promise),
+            if lasting == Lasting::SlowLinks {
+                promise.is_overloaded = true;
+                self.try_large_write(&mut promise);
+                self.await_brokers(&mut promise);
+                (promise.is_overloaded, promise.leader) = (false, None);
+            } else {
+                self.commit_large_write(&mut promise);
+                self.await_brokers(&mut promise);
             }
-            self.await_brokers(&mut promise);
             let until = self.now.plus_ms(self.rng.random_range(0..4 * timeout_ms));
             while self.now < until {
                 self.step_and_check(&mut promise);
@@ -375,7 +380,7 @@ impl World {
     }
 
     fn slow_down_followers(&mut self, leader: NodeId, promise: &mut Promise) {
-        let sync_ms = self.plan.fetch_timeout_ms * self.rng.random_range(50..=120) / 100;
+        let sync_ms = self.plan.fetch_timeout_ms * self.rng.random_range(50..=135) / 100;
         let down = self.rng.random_range(0..=self.nodes.len() / 2);
         let followers = self.node_ids().into_iter().filter(|id| *id != leader);
         for (at, id) in followers.enumerate() {
@@ -479,7 +484,7 @@ impl World {
             promise.committed = (self.checker.committed_end(), self.now);
         }
         self.check_time("nothing is committed", promise.committed.1, promise);
-        if promise.carries_large_writes {
+        if !promise.is_overloaded {
             self.check_leader(promise);
         }
     }

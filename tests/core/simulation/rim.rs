@@ -29,6 +29,7 @@ use crate::simulation::{
     coverage::Mark,
     crossing::Input,
     files::File,
+    watch::MAX_SUMMED_BYTES,
     world::{Event, OLD_NODE, World},
 };
 
@@ -499,7 +500,8 @@ impl World {
             return;
         }
         // A disk that is really full would end the process at its next append.
-        if self.plan.is_crossed && !self.healed && self.rng.random_ratio(1, 6) {
+        let may_fail = self.plan.is_crossed && self.plan.snapshot_bytes > MAX_SUMMED_BYTES as u64;
+        if may_fail && !self.healed && self.rng.random_ratio(1, 3) {
             return self.on_log(id, life, LogEvent::SnapshotFailed { id: snapshot });
         }
         let written = node.disk.log.write_snapshot(snapshot, batches);

@@ -1,7 +1,10 @@
 //! Checks what a node must do in time: a leader without a majority resigns, silent brokers are fenced, requests are
 //! answered, and no node wakes up or sends the same request again and again without need.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use kraftd::{
     controller::Controller,
@@ -37,7 +40,7 @@ const MAX_ANSWER_MS: u64 = 10_000;
 const MAX_COMMIT_MS: u64 = 2_000;
 
 /// The length of a log is checked only if a snapshot is due after at most this many bytes.
-const MAX_SUMMED_BYTES: usize = 10_000;
+pub const MAX_SUMMED_BYTES: usize = 10_000;
 /// Larger than nearly every batch.
 const LONG_BATCH_BYTES: usize = 20_000;
 
@@ -94,9 +97,13 @@ pub struct Watch {
     pub end_at_start: Offset,
 }
 
-/// A time in which records linger, or a large operation takes steps. Any input of that time may have decided them.
+/// A time in which records linger, or a large operation takes steps. Any input of that time may have decided them,
+/// except those between the steps.
+#[derive(Default)]
 pub struct Pending {
     pub since: Time,
+    pub is_between_steps: bool,
+    pub has_had_steps: bool,
     /// The longest silence of each broker that one of those inputs has seen.
     pub silent_ms: BTreeMap<Session, u64>,
 }
@@ -270,17 +277,21 @@ impl World {
         let (now, before) = (node.now(time).time, node.watch.pending.take());
         let controller = node.core.as_ref().and_then(Core::controller);
         let controller = controller.filter(|it| it.is_between_steps() || it.has_staged_writes());
-        let Some(known) = controller.and_then(Controller::known_brokers) else {
+        let Some((controller, known)) = controller.and_then(|it| Some((it, it.known_brokers()?)))
+        else {
             return;
         };
         let mut pending = before.unwrap_or(Pending {
             since: now,
-            silent_ms: BTreeMap::new(),
+            ..Default::default()
         });
-        for (broker, it) in known.committed.iter().chain(known.newest.iter()) {
-            let longest = pending.silent_ms.entry((broker, it.epoch)).or_default();
-            *longest = node.silent_ms((broker, it.epoch), now).max(*longest);
+        if !mem::replace(&mut pending.is_between_steps, controller.is_between_steps()) {
+            for (broker, it) in known.committed.iter().chain(known.newest.iter()) {
+                let longest = pending.silent_ms.entry((broker, it.epoch)).or_default();
+                *longest = node.silent_ms((broker, it.epoch), now).max(*longest);
+            }
         }
+        pending.has_had_steps |= pending.is_between_steps;
         node.watch.pending = Some(pending);
     }
 

@@ -248,7 +248,9 @@ impl World {
                 continue;
             }
             let earlier_ms = pending.and_then(|it| it.silent_ms.get(&session).copied());
-            let silent_ms = node.silent_ms(session, now).max(earlier_ms.unwrap_or(0));
+            let may_decide = !pending.is_some_and(|it| it.is_between_steps);
+            let present_ms = may_decide.then(|| node.silent_ms(session, now));
+            let silent_ms = earlier_ms.max(present_ms).unwrap_or(0);
             let timeout_ms = self.plan.session_timeout_ms;
             if self.plan.fences_early && self.has_died(id, session) {
                 if silent_ms < timeout_ms {
@@ -282,7 +284,7 @@ impl World {
                 _ => false,
             };
             assert!(
-                pending.is_some()
+                pending.is_some_and(|it| it.has_had_steps || self.plan.append_linger_ms.is_some())
                     || !node.inbox.iter().any(is_from) && !node.has_unanswered_heartbeat(session),
                 "{id} fences broker {broker}, whose heartbeat waits for it"
             );

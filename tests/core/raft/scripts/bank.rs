@@ -27,6 +27,7 @@ const BUGS: &[(&str, &str)] = &[
     ("NewcomerTrusted", "blank_without_voter_list"),
     ("ResetIsProof", "leader_reset"),
     ("RivalNotAsked", "slow_saves"),
+    ("ResignedLeaderHurries", "resigned_leader_waits"),
 ];
 
 #[test]
