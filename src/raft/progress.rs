@@ -88,9 +88,6 @@ impl Replica {
             self.last_caught_up_ms = self.last_caught_up_ms.max(self.last_fetch_ms);
             self.last_caught_up = self.last_caught_up.max(self.last_fetch);
         }
-        if end >= self.leader_end {
-            self.response_size.on_caught_up();
-        }
         if end >= leader_end || end > self.end {
             self.last_progress = Some(now.time);
         }
@@ -123,6 +120,8 @@ pub(super) struct Progress {
     voters: BTreeMap<NodeId, Replica>,
     observers: BTreeMap<ReplicaKey, Replica>,
     catching_up: BTreeMap<ReplicaKey, CatchUp>,
+    /// For all replicas that are not tracked. A voter that has lost records fetches without its id.
+    untracked_size: ResponseSize,
     high_watermark: Option<Offset>,
     since: Time,
 }
@@ -136,6 +135,7 @@ impl Progress {
             voters: BTreeMap::new(),
             observers: BTreeMap::new(),
             catching_up: BTreeMap::new(),
+            untracked_size: ResponseSize::default(),
             high_watermark: None,
             since: now.time,
         };
@@ -295,8 +295,10 @@ impl Progress {
         start: Offset,
         asked: usize,
     ) -> usize {
-        let known = self.tracked_mut(replica);
-        known.map_or(asked, |it| it.response_size.limit((start, 0), asked))
+        match self.tracked_mut(replica) {
+            Some(known) => known.response_size.limit((start, 0), asked),
+            None => self.untracked_size.limit((start, 0), asked),
+        }
     }
 
     fn tracked_mut(&mut self, key: ReplicaKey) -> Option<&mut Replica> {

@@ -44,7 +44,7 @@ pub struct Prospective {
     pub(super) rivals: BTreeSet<NodeId>,
     /// Why the previous leader is considered lost. `None` if it timed out or there was none.
     pub(super) lost: Option<LeaderLoss>,
-    /// What it was downloading from that leader. It goes on with that if it returns.
+    /// The download from that leader. It resumes if this voter follows the same leader again.
     pub(super) download: Option<Download>,
     /// Whether the leader's connection has broken, and the leader has neither answered nor refused a new one. Only the
     /// fetch timeout can then start an election.
