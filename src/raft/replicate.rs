@@ -49,8 +49,9 @@ impl Raft {
             }
             None if self.needs_leader_end() => self.ask_for_leader_end(leader),
             None => {
+                // The hold and the next sync must fit into the leader's patience, also with a short timeout.
                 let max_wait_ms = MAX_FETCH_WAIT_MS
-                    .min(self.options.fetch_timeout_ms / 4)
+                    .min(self.options.fetch_timeout_ms / 8)
                     .max(1);
                 // Leaders ignore replica id -1 when they count acknowledgements (`LeaderState.updateReplicaState`).
                 let replica_id = match self.may_acknowledge() {
