@@ -4,8 +4,9 @@
 
 use kraftd_protocol::Offset;
 
-/// The usual limit comes first. Each repeated request takes a replica to the next one.
-const MAX_BYTES: [usize; 3] = [usize::MAX, 256 << 10, 64 << 10];
+/// The usual limit comes first. Each repeated request takes a replica to the next one. A single repeat changes
+/// nothing, because a restart or a broken connection also causes one.
+const MAX_BYTES: [usize; 4] = [usize::MAX, usize::MAX, 256 << 10, 64 << 10];
 /// After this many responses without a repeated request, the replica gets the next larger limit.
 const GROWS_AFTER: u32 = 16;
 
@@ -41,8 +42,8 @@ mod tests {
         let mut size = ResponseSize::default();
         let mut kibibytes = |offset| size.limit((Offset(offset), 0), 1 << 20) >> 10;
         assert_eq!(
-            [0, 5, 5, 7, 7, 7].map(&mut kibibytes),
-            [1024, 1024, 256, 256, 64, 64]
+            [0, 5, 5, 5, 7, 7, 7].map(&mut kibibytes),
+            [1024, 1024, 1024, 256, 256, 64, 64]
         );
         let later = Vec::from_iter((8..48).map(kibibytes));
         assert_eq!(later, [&[64; 15][..], &[256; 16], &[1024; 9]].concat());
