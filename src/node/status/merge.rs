@@ -496,9 +496,9 @@ mod tests {
         assert_eq!(json!(gone.state), "no answer in time");
     }
 
-    #[test]
-    fn the_missing_majority_is_an_effect_of_the_first_cause() {
-        let report = Report {
+    /// Returns the report of node 1, which does not run, about one other voter.
+    fn report_about(voter: VoterReport) -> Report {
+        Report {
             dir: "data".into(),
             listed_voters: Vec::new(),
             file_node_id: None,
@@ -517,7 +517,7 @@ mod tests {
             other_leaders: Vec::new(),
             majority: 1,
             usable: 0,
-            voters: vec![late(false, ErrorCode::NONE, 0)],
+            voters: vec![voter],
             has_voters_in_log: false,
             observers: Vec::new(),
             node_id: Some(NodeId(1)),
@@ -525,8 +525,26 @@ mod tests {
             node: None,
             node_error: Some(NodeError::NotRunning),
             findings: Vec::new(),
+        }
+    }
+
+    /// Docker and Kubernetes remove the name of a stopped container.
+    #[test]
+    fn a_voter_that_has_lost_its_name_is_down() {
+        let blames_name = |has_answered: bool| {
+            let mut voter = late(false, ErrorCode::NONE, 0);
+            voter.error = Some(PeerError::UnknownName);
+            voter.peer_status = voter.peer_status.filter(|_| has_answered);
+            let found = findings(&report_about(voter));
+            found.iter().any(|it| it.code == Code::UnresolvedName)
         };
-        let found = findings(&report);
+        assert!(!blames_name(true));
+        assert!(blames_name(false));
+    }
+
+    #[test]
+    fn the_missing_majority_is_an_effect_of_the_first_cause() {
+        let found = findings(&report_about(late(false, ErrorCode::NONE, 0)));
         let codes = Vec::from_iter(found.iter().map(|it| it.code));
         assert_eq!(codes, [Code::ControllersDown, Code::ControllersUnreachable]);
         assert!(found[0].what.contains("is not running"));

@@ -105,6 +105,7 @@ fn failed(voter: &VoterReport, report: &Report) -> Option<(Cause, String)> {
     }
     let runs_here = is_local && report.node.is_some();
     let cause = match error {
+        _ if has_lost_its_name(voter) => Cause::Down,
         _ if voter.slow_lookup => Cause::Name,
         PeerError::UnknownName => Cause::Name,
         PeerError::Tls | PeerError::Authentication | PeerError::Denied => Cause::Security,
@@ -133,6 +134,19 @@ fn failed(voter: &VoterReport, report: &Report) -> Option<(Cause, String)> {
         _ => format!("Controller {id} ({address}) is unavailable: {error} ({reason})."),
     };
     Some((cause, what))
+}
+
+/// Whether a voter has answered under a name that no longer resolves. Docker and Kubernetes remove the name of a stopped
+/// container. A lookup of it then fails, or waits for a name server outside.
+fn has_lost_its_name(voter: &VoterReport) -> bool {
+    let answered = voter
+        .peer_status
+        .as_ref()
+        .filter(|it| !it.last_answers.is_empty());
+    answered.is_some_and(|it| match voter.slow_lookup {
+        true => it.last_failure.is_some(),
+        false => voter.error == Some(PeerError::UnknownName) && !voter.fetches_without_a_name,
+    })
 }
 
 /// Reports that the node at the address of a voter is another one.
@@ -191,8 +205,14 @@ fn down(what: String, ids: &[NodeId], report: &Report) -> Finding {
         named("controller", ids)
     );
     let remote = Vec::from_iter(ids.iter().copied().filter(|id| report.node_id != Some(*id)));
+    let lacks_name = |it: &&VoterReport| ids.contains(&it.id) && has_lost_its_name(it);
+    let nameless = Vec::from_iter(report.voters.iter().filter(lacks_name).map(|it| it.id));
     let finding = Finding::new(Code::ControllersDown, what)
         .first([Step::new(start).on(ids)])
+        .when(
+            &format!("If {} already", plural(&nameless, "it runs", "one runs")),
+            (!nameless.is_empty()).then(|| resolve(&nameless)),
+        )
         .when(
             &format!(
                 "If {} at another address",
@@ -250,11 +270,32 @@ fn correct_address(ids: &[NodeId], report: &Report) -> Step {
 }
 
 fn unresolved(what: String, ids: &[NodeId], report: &Report) -> Finding {
-    let resolve = "Make the name resolve quickly on this machine, in DNS or in /etc/hosts. Running nodes repeat the lookup \
-                   by themselves. In Kubernetes, set publishNotReadyAddresses: true in the headless service.";
-    Finding::new(Code::UnresolvedName, what)
-        .first([Step::new(resolve).on(ids)])
-        .when("If the name is wrong", [correct_address(ids, report)])
+    let may_be_stopped = |it: &&VoterReport| ids.contains(&it.id) && !it.fetches_without_a_name;
+    let stopped = Vec::from_iter(report.voters.iter().filter(may_be_stopped).map(|it| it.id));
+    let finding = Finding::new(Code::UnresolvedName, what);
+    let finding = match stopped.is_empty() {
+        true => finding.first([resolve(ids)]),
+        false => {
+            let start = format!(
+                "Start {}. A stopped container or pod has no name.",
+                named("controller", &stopped)
+            );
+            let condition = format!("If {} stopped", plural(&stopped, "it is", "one is"));
+            finding
+                .when(&condition, [Step::new(start).on(&stopped)])
+                .when(
+                    &format!("If {}", plural(ids, "it runs", "one runs")),
+                    [resolve(ids)],
+                )
+        }
+    };
+    finding.when("If the name is wrong", [correct_address(ids, report)])
+}
+
+fn resolve(ids: &[NodeId]) -> Step {
+    let action = "Make the name resolve quickly on this machine, in DNS or in /etc/hosts. Running nodes repeat the lookup \
+                  by themselves. In Kubernetes, set publishNotReadyAddresses: true in the headless service.";
+    Step::new(action).on(ids)
 }
 
 fn other_cluster(what: String, ids: &[NodeId], report: &Report) -> Finding {
