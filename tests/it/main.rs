@@ -28,6 +28,7 @@ mod cli {
     mod status_jq;
     mod status_restarts;
     mod storage_tool;
+    mod systemd;
     mod zookeeper;
 }
 

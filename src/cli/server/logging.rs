@@ -13,12 +13,12 @@ use kraftd::{
     console::{self, complain},
     failure::{Outcome, fail},
 };
-use tracing::{Event, Subscriber, level_filters::LevelFilter};
+use tracing::{Event, Level, Metadata, Subscriber, level_filters::LevelFilter};
 use tracing_log::NormalizeEvent;
 use tracing_subscriber::{
     EnvFilter,
     fmt::{
-        FmtContext, FormatEvent, FormatFields,
+        FmtContext, FormatEvent, FormatFields, MakeWriter,
         format::Writer,
         time::{ChronoLocal, FormatTime},
     },
@@ -125,7 +125,7 @@ impl Logging {
             self.filter
                 .add_directive(DECISIONS.parse().expect("a valid directive")),
         );
-        let lines = lines.with_ansi(false).with_writer(|| console::Log);
+        let lines = lines.with_ansi(false).with_writer(ToConsole);
         // Don't let the library report write errors on standard error: it would panic if that cannot be written
         // either.
         let lines = lines.log_internal_errors(false);
@@ -253,6 +253,21 @@ fn level(variable: &str, name: &str) -> Outcome<LevelFilter> {
         _ => fail!(
             "{variable}: `{name}` is not a log level: expected OFF, FATAL, ERROR, WARN, INFO, DEBUG, TRACE or ALL"
         ),
+    }
+}
+
+/// Passes each line to the console, with its level.
+struct ToConsole;
+
+impl MakeWriter<'_> for ToConsole {
+    type Writer = console::Log;
+
+    fn make_writer(&self) -> console::Log {
+        console::Log(Level::INFO)
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> console::Log {
+        console::Log(*event.level())
     }
 }
 

@@ -190,7 +190,7 @@ fn run_controller(
         warn!("{}: {warning}", edited.display());
     }
     if arguments.supervised {
-        stop_at_end_of_input();
+        stop_at_end_of_input(arguments.half_of.is_some());
     }
     if let Some(address) = arguments.metrics_on {
         let (host, port) = (address.ip().to_string(), address.port());

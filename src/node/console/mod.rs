@@ -3,6 +3,7 @@
 //! not wait for slow readers either ([`unblock`]), and may copy its log to a file. Control characters are
 //! escaped here, so that no message has to.
 
+mod journal;
 mod log_file;
 mod unblocked;
 mod visible;
@@ -14,15 +15,17 @@ use std::{
     path::PathBuf,
     process::{self, ExitCode},
     sync::{
-        Mutex, OnceLock,
+        LazyLock, Mutex, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     thread,
     time::Duration,
 };
 
+use journal::{is_journal, with_priority};
 use log_file::LogFile;
 use rustix::io::Errno;
+use tracing::Level;
 use unblocked::NonBlockingOutput;
 use visible::visible;
 
@@ -31,6 +34,7 @@ static OUTPUT_LOST: AtomicBool = AtomicBool::new(false);
 /// Whether a failure of standard output has been reported.
 static STDOUT_ERROR_REPORTED: AtomicBool = AtomicBool::new(false);
 
+static LOGS_TO_JOURNAL: LazyLock<bool> = LazyLock::new(|| is_journal(io::stdout()));
 static LOG: NonBlockingOutput = NonBlockingOutput::new("standard output", |lines| {
     print(lines);
 });
@@ -73,9 +77,19 @@ pub fn say_line(text: fmt::Arguments) {
 }
 
 pub fn complain_line(text: fmt::Arguments) {
+    complain_at(Level::WARN, text);
+}
+
+/// Prints a line to standard error. Only the journal shows its level.
+pub fn complain_at(level: Level, text: fmt::Arguments) {
     // On a terminal, this line comes after the results so far.
     RESULTS.flush();
-    COMPLAINTS.write(&visible(format!("{text}\n").as_bytes()));
+    let lines = format!("{text}\n");
+    COMPLAINTS.write(&with_priority(
+        &visible(lines.as_bytes()),
+        level,
+        is_journal(io::stderr()),
+    ));
 }
 
 /// Stops the log and standard error from blocking when their readers are slow. A server needs this.
@@ -101,12 +115,12 @@ pub fn unblock_command() -> io::Result<()> {
 
 /// Writes a line to the log of a server, without waiting for its reader.
 pub fn log_line(text: &str) {
-    log(format!("{text}\n").as_bytes());
+    log(Level::INFO, format!("{text}\n").as_bytes());
 }
 
-fn log(lines: &[u8]) {
+fn log(level: Level, lines: &[u8]) {
     let lines = visible(lines);
-    LOG.write(&lines);
+    LOG.write(&with_priority(&lines, level, *LOGS_TO_JOURNAL));
     LOG_COPY.write(&lines);
 }
 
@@ -140,12 +154,12 @@ pub fn ended(code: ExitCode) -> ExitCode {
     }
 }
 
-/// The log output of a server. Lines that cannot be written are lost, and the process continues.
-pub struct Log;
+/// The log output of a server, for lines of one level. Lines that cannot be written are lost, and the process continues.
+pub struct Log(pub Level);
 
 impl Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        log(line);
+        log(self.0, line);
         Ok(line.len())
     }
 

@@ -40,7 +40,7 @@ use rustix::fs::fstat;
 pub use start::{check, run, run_monitored, take_over};
 use tracing::Level;
 
-use crate::console::{self, complain};
+use crate::console;
 
 /// Reports the reason and ends the process with exit code 1. Used where it would be unsafe to continue.
 pub fn die(reason: &str) -> ! {
@@ -54,7 +54,15 @@ pub fn die(reason: &str) -> ! {
 pub fn report(reason: &str) {
     tracing::error!("{reason}");
     if !(tracing::enabled!(Level::ERROR) && leads_to_one_place()) {
-        complain!("{reason}");
+        console::complain_at(Level::ERROR, format_args!("{reason}"));
+    }
+}
+
+/// Tells systemd that the node has started, if a unit waits for that. A start must not wait for a leader, because the
+/// other voters may start later.
+pub fn announce_start() {
+    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
+        tracing::warn!("cannot tell systemd that this node has started: {error}");
     }
 }
 

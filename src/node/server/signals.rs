@@ -15,7 +15,7 @@ use std::{
 
 use kraftd_base::stopping;
 use nix::sys::signal::{SigSet, Signal};
-use rustix::process::Pid;
+use rustix::process::{Pid, getppid, kill_process};
 use tokio::{
     runtime,
     signal::unix::{self, SignalKind, signal},
@@ -99,8 +99,8 @@ impl Startup {
     }
 }
 
-fn lock(listeners: &Mutex<Vec<TcpListener>>) -> MutexGuard<'_, Vec<TcpListener>> {
-    listeners.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
+    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Closes sockets, although other parts of this process still have them open.
@@ -143,6 +143,15 @@ pub fn tell(kind: SignalKind) {
     info!("Terminating process due to signal {}", name(kind));
 }
 
+/// The supervisor that decides when this process stops, if one does.
+static SUPERVISOR: Mutex<Option<Pid>> = Mutex::new(None);
+
+/// Passes on the signals that ask for a stop to this parent, or obeys them again if it is `None`. systemd signals all
+/// processes of a unit at once, but a broker needs its controller until it has stopped.
+pub fn leave_stop_to(supervisor: Option<Pid>) {
+    *lock(&SUPERVISOR) = supervisor;
+}
+
 /// The signals that ask for a stop: SIGTERM, SIGINT and SIGHUP, as in Java's Kafka. The last two are left out if they
 /// are ignored at the start, because a handler would override that: `nohup` has SIGHUP ignored, and a shell script
 /// SIGINT for commands that end with `&`.
@@ -167,9 +176,17 @@ impl StopSignals {
 
     /// Waits for the first signal, and returns it.
     pub async fn first(&mut self) -> SignalKind {
-        let kind = self.next().await;
-        self.first_at = Some(Instant::now());
-        kind
+        loop {
+            let kind = self.next().await;
+            let Some(supervisor) = *lock(&SUPERVISOR) else {
+                self.first_at = Some(Instant::now());
+                return kind;
+            };
+            // If it has been killed, its broker is stopping already.
+            if getppid() == Some(supervisor) {
+                let _ended = kill_process(supervisor, rustix::process::Signal::TERM);
+            }
+        }
     }
 
     /// Waits for a signal that asks to exit at once, without waiting for the end of the shutdown

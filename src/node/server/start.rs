@@ -165,6 +165,7 @@ pub fn run_monitored(
         "Kafka Server"
     };
     info!("{what} started: controller {node_id} of cluster {cluster_id}");
+    super::announce_start();
     let has_written = node.run();
     send_last_responses(&network_thread);
     info!("shut down completed");

@@ -4,14 +4,15 @@
 //!   has ended, and it then asks the broker to stop. The start script may run the broker as a child and end
 //!   first, so `kraftd tethered` ends only after every process below it.
 //! - The controller must run until the broker has stopped. It reads from a pipe whose other end is held by both
-//!   the supervisor and `kraftd tethered`, and stops when that end is closed.
+//!   the supervisor and `kraftd tethered`, and stops when that end is closed, or when the supervisor writes to it.
 //! - The processes of a fault test are killed instead, because they may be suspended.
 
 use std::{
     collections::HashSet,
     env,
     ffi::OsString,
-    future, io,
+    future,
+    io::{self, Read},
     os::unix::process::{CommandExt, ExitStatusExt},
     process::{self, Command, ExitCode, ExitStatus, Stdio},
     thread,
@@ -23,7 +24,7 @@ use kraftd_node::{
     config::Environment,
     console::{self, complain},
     procfs::{running_descendants, running_strays},
-    server::signals::StopSignals,
+    server::signals::{StopSignals, leave_stop_to},
 };
 use nix::sys::signal::{SIGQUIT, SigSet, raise};
 use rustix::{
@@ -301,10 +302,14 @@ fn exit_code(status: WaitStatus) -> u8 {
 }
 
 /// Stops this process gracefully when its standard input ends, that is, when no process holds the other end of
-/// the pipe.
-pub fn stop_at_end_of_input() {
-    thread::spawn(|| {
-        let _ended = io::copy(&mut io::stdin(), &mut io::sink());
+/// the pipe. The controller of a node with both roles (`is_half`) stops only then, or when its supervisor writes to
+/// that pipe.
+pub fn stop_at_end_of_input(is_half: bool) {
+    leave_stop_to(getppid().filter(|_| is_half));
+    thread::spawn(move || {
+        let mut input = io::stdin().take(if is_half { 1 } else { u64::MAX });
+        let _ended = io::copy(&mut input, &mut io::sink());
+        leave_stop_to(None);
         let _never_fails = kill_process(getpid(), Signal::TERM);
     });
 }

@@ -4,7 +4,7 @@
 use std::{
     fmt::Display,
     fs::{File, OpenOptions},
-    io::{self, PipeReader, PipeWriter, Read, Seek, SeekFrom},
+    io::{self, PipeReader, PipeWriter, Read, Seek, SeekFrom, Write},
     os::unix::process::{CommandExt, ExitStatusExt},
     path::{Path, PathBuf},
     process::{Child, Command, ExitCode},
@@ -149,6 +149,13 @@ impl SupervisedNode {
         if !self.has_ended() {
             let _ended = kill_process(self.group(), signal);
         }
+    }
+
+    fn ask_to_stop(&mut self, mut tether: &PipeWriter) {
+        if self.role == Role::Controller {
+            let _never_full = tether.write(b"\n");
+        }
+        self.signal(Signal::TERM);
     }
 
     /// Kills the processes below the node's own, or that process if there are none. Call this until the node has
@@ -311,7 +318,7 @@ impl Nodes {
     /// Stops all processes, the newest first, so that brokers stop before the controllers that they need.
     async fn stop(&mut self) {
         while let Some(node) = self.running.last_mut() {
-            node.signal(Signal::TERM);
+            node.ask_to_stop(&self.tether.1);
             self.wait_for_newest().await;
             self.running.pop();
         }
@@ -372,7 +379,7 @@ impl Nodes {
     async fn kill(&mut self) {
         for node in &mut self.running {
             match node.role {
-                Role::Controller => node.signal(Signal::TERM),
+                Role::Controller => node.ask_to_stop(&self.tether.1),
                 Role::Broker => node.kill(),
             }
         }

@@ -18,7 +18,7 @@ use std::{
 use kraftd_node::{
     config::{Identity, SHARED_OPTIONS},
     log::directory,
-    server::signals::Startup,
+    server::{announce_start, signals::Startup},
 };
 use tracing::info;
 
@@ -73,6 +73,7 @@ pub fn run(start: &Start, startup: Startup) -> Result<ExitCode, StartError> {
                 &format!("broker {}", start.identity.node_id),
                 broker,
             )?;
+            announce_start();
             nodes.watch().await
         });
     }

@@ -7,6 +7,7 @@ use kraftd_node::{
     config::Identity,
     console::log_line,
     log::{bootstrap, directory, lost_majority::Survivor},
+    server::announce_start,
 };
 use tracing::{info, warn};
 
@@ -67,6 +68,8 @@ impl CombinedNode<'_> {
             }
             let name = format!("broker {}", self.role_files.broker.node_id);
             nodes.start(Role::Broker, &name, command)?;
+            // If the node has a controller, that has said so already.
+            announce_start();
         }
         nodes
             .watch()

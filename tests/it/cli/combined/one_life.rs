@@ -8,6 +8,7 @@ use std::{
     thread,
 };
 
+use rustix::process::{Pid, Signal, kill_process};
 use testing::{
     isolate,
     limit::{RunInTime, WaitInTime},
@@ -47,6 +48,19 @@ fn a_broker_does_not_outlive_the_only_voter_for_long() {
     kill(children(running.id())[0]);
     combined.wait_for("killing broker");
     assert_eq!(running.wait_in_time().expect("ends").signal(), Some(9));
+}
+
+/// By default, systemd signals all processes of a unit at once.
+#[test]
+fn a_signal_to_the_controller_stops_the_broker_first() {
+    let combined = CombinedNode::formatted(7_410);
+    let mut running = combined.start_slow_broker(2);
+    let controller = Pid::from_raw(children(running.id())[0] as i32).expect("a process id");
+    kill_process(controller, Signal::TERM).expect("it runs");
+    assert!(running.wait_in_time().expect("ends").success());
+    let log = combined.log();
+    let (_, later) = log.split_once("the broker ended").expect("a clean stop");
+    assert!(later.contains("shutting down"), "{log}");
 }
 
 #[test]
