@@ -17,6 +17,7 @@
 #   monitoring      the web page in a browser, and dashboards and alerts in Prometheus
 #   limits          the time limits of hand-overs, elections and commands, with the packaged binary
 #   try-packages    installs and runs what build-packages has built
+#   containers      the image and the Compose example, in your Docker. KAFKA_IMAGE names another image of Kafka
 #   arm64           builds the packages for arm64, and runs the tarball under qemu
 #   kubernetes      Secrets from a real kube-apiserver
 #   unprivileged    the README's two commands in a clone of the last commit, as a user without namespaces
@@ -121,9 +122,12 @@ limits() {
 try_packages() {
     scripts/bare-debian.sh
     scripts/try-deb.sh
-    # This test also downloads the jars for the next one.
     scripts/run-tests.sh --test java -- with_the_tarball --ignored
-    scripts/try-image.sh "target/kafka/$(scripts/kafka-release.sh)"
+}
+
+containers() {
+    scripts/try-image.sh
+    scripts/try-compose.sh
 }
 
 arm64() {
@@ -170,7 +174,7 @@ with_java="java runbooks two-faults advice"
 # These parts need only a processor. They use the time in which the tests with Kafka wait.
 beside_java="bug-bank build-packages simulation search dependencies fuzz"
 # These parts measure time, or need the packages.
-alone="faults shop twins monitoring limits try-packages arm64 kubernetes unprivileged"
+alone="faults shop twins monitoring limits try-packages containers arm64 kubernetes unprivileged"
 all="$with_java $beside_java $alone"
 for part; do
     case " $all " in

@@ -30,6 +30,6 @@ pub use kraftd_node::{
 // The tools are what operators do to nodes and clusters.
 
 pub use kraftd_tools::{
-    adopt, chaos, check, fail, failure, first_voters, inspect, machine, plans, recover, supervisor,
-    voters, zookeeper,
+    adopt, chaos, check, fail, failure, first_voters, inspect, machine, mounts, plans, recover,
+    supervisor, voters, zookeeper,
 };

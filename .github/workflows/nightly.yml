@@ -41,6 +41,15 @@ jobs:
           path: |
             target/test-long
             fuzz/artifacts
+  # This job runs outside a container, to use the runner's Docker.
+  containers:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: docker run --rm -v "$PWD:$PWD" -w "$PWD" rust:bookworm sh -c 'git config --global --add safe.directory "$PWD" && scripts/package.sh image'
+      - run: scripts/try-image.sh
+      - run: scripts/try-compose.sh
   # This job fails when Kafka has a release with something that kraftd lacks.
   newest-kafka:
     runs-on: ubuntu-latest

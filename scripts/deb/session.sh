@@ -27,16 +27,24 @@ ls /usr/share/man/man1/kraftd.1.gz /usr/share/bash-completion/completions/kraftd
 /usr/share/kraftd/launcher/bin/java -version 2>&1 | grep "kraftd's launcher finds no java"
 
 sed -i 's/^controller.quorum.voters=.*/controller.quorum.voters=1@localhost:9093/' $file
+# A start without a format fails, and the journal has the cause as an error.
+refused systemctl start kraftd
+systemctl stop kraftd
+journalctl --sync
+journalctl -p err -u kraftd | grep "storage format"
+
 runuser -u kraftd -- kraftd storage format -t "$(/usr/share/kraftd/bin/kafka-storage.sh random-uuid)" -c $file
 systemctl enable --now kraftd
 leads
 test "$(stat -c %U "/proc/$(of_service MainPID)")" = kraftd
 journalctl -u kraftd | grep "Kafka Server started"
+runuser -u nobody -- kraftd status 2>&1 | grep "with sudo"
 
 # A node that dies is started again.
+restarts=$(of_service NRestarts)
 systemctl kill --signal=KILL kraftd
 leads
-test "$(of_service NRestarts)" = 1
+test "$(of_service NRestarts)" = $((restarts + 1))
 
 # An upgrade keeps the edited file and restarts the node.
 pid=$(of_service MainPID)
@@ -46,6 +54,7 @@ test "$(of_service MainPID)" != "$pid"
 
 systemctl stop kraftd
 test "$(of_service Result):$(of_service ExecMainStatus)" = success:0
+kraftd status | grep "is not running"
 systemctl start kraftd
 leads
 

@@ -10,8 +10,11 @@ mkdir -p "$stage/root" "$stage/archive"
 root=$stage/root
 
 # A shell and the usual commands, for the scripts and for `docker exec`.
-mkdir -p "$root/bin" "$root/etc/kafka/docker" "$root/opt/kafka" "$root/tmp"
-chmod 1777 "$root/tmp"
+for folder in bin etc/kafka/docker etc/kafka/secrets mnt/shared/config opt/kafka tmp var/lib/kafka/data; do
+    mkdir -p "$root/$folder"
+done
+# The container may run as any user. A new volume gets the permissions of this folder.
+chmod 1777 "$root/tmp" "$root/var/lib/kafka/data"
 for package in busybox-static bash-static; do
     (cd "$stage" && apt-get download -qq "$package:$architecture" && dpkg-deb -x "$package"_*.deb debian)
     install -D -m 644 "$stage/debian/usr/share/doc/$package/copyright" "$root/etc/copyright/$package"
@@ -32,32 +35,48 @@ ln -s opt/kafka/launcher "$root/launcher"
 cp scripts/image/run "$root/etc/kafka/docker/run"
 cp scripts/image/passwd scripts/image/group "$root/etc/"
 
-# The same user as in apache/kafka, so that it can read the volumes of that image.
-own=$stage/own
-mkdir -p "$own/var/lib/kafka/data" "$own/mnt/shared/config" "$own/etc/kafka/secrets" "$own/opt/kafka/config"
+# Commands that were written for apache/kafka name this file.
+ln -s /mnt/shared/config/server.properties "$root/opt/kafka/config/server.properties"
+
+# The user of apache/kafka owns the data, so that each image can read the volumes of the other.
 layer=$stage/layer.tar
 common="--sort=name --mtime=@0 --numeric-owner --format=gnu"
 # shellcheck disable=SC2086 # several options
-tar $common --owner=0 --group=0 -C "$root" -cf "$layer" bin etc launcher opt tmp
+tar $common --owner=0 --group=0 -C "$root" -cf "$layer" --exclude=var/lib/kafka bin etc launcher mnt opt tmp var
 # shellcheck disable=SC2086
-tar $common --owner=1000 --group=1000 -C "$own" -rf "$layer" \
-    --no-recursion var/lib/kafka var/lib/kafka/data mnt/shared/config etc/kafka/secrets opt/kafka/config
+tar $common --owner=1000 --group=1000 -C "$root" -rf "$layer" var/lib/kafka
 
 digest() {
     sha256sum "$1" | cut -d ' ' -f 1
 }
 layer_id=$(digest "$layer")
+second=1000000000
+# The time of the commit keeps the build reproducible. A source archive has no commit.
+revision=$(git rev-parse HEAD 2>/dev/null || true)
+created=$(date -u -d "@$(git log -1 --format=%ct 2>/dev/null || date +%s)" +%FT%TZ)
 cat >"$stage/config.json" <<EOF
 {
   "architecture": "$architecture",
   "os": "linux",
+  "created": "$created",
   "config": {
-    "User": "appuser",
-    "Env": ["PATH=/opt/kafka/bin:/bin", "KRAFTD_CONTAINER=1"],
+    "User": "1000",
+    "Env": ["PATH=/opt/kafka/bin:/bin", "KRAFTD_CONTAINER=1", "KRAFTD_IMAGE=1"],
     "Cmd": ["/etc/kafka/docker/run"],
+    "Healthcheck": {
+      "Test": ["CMD", "/opt/kafka/libexec/kraftd", "container", "health"],
+      "Interval": $((5 * second)), "Timeout": $((10 * second)), "StartPeriod": $((60 * second)), "Retries": 3
+    },
     "ExposedPorts": {"9093/tcp": {}},
-    "Volumes": {"/etc/kafka/secrets": {}, "/mnt/shared/config": {}, "/var/lib/kafka/data": {}},
-    "Labels": {"org.opencontainers.image.title": "kraftd", "org.opencontainers.image.version": "$version"}
+    "Volumes": {"/var/lib/kafka/data": {}},
+    "Labels": {
+      "org.opencontainers.image.title": "kraftd",
+      "org.opencontainers.image.description": "A controller for Apache Kafka clusters in KRaft mode",
+      "org.opencontainers.image.version": "$version",
+      "org.opencontainers.image.revision": "$revision",
+      "org.opencontainers.image.created": "$created",
+      "org.opencontainers.image.licenses": "Apache-2.0"
+    }
   },
   "rootfs": {"type": "layers", "diff_ids": ["sha256:$layer_id"]}
 }
@@ -70,4 +89,5 @@ printf '[{"Config": "%s.json", "RepoTags": ["kraftd:%s"], "Layers": ["%s.tar"]}]
 image=$4/kraftd-$version-image.tar
 # shellcheck disable=SC2086
 tar $common --owner=0 --group=0 -C "$stage/archive" -cf "$image" "$config_id.json" "$layer_id.tar" manifest.json
+sh -eu scripts/image/check.sh "$image"
 echo "$image ($(du -h "$image" | cut -f 1)): docker load -i $image"

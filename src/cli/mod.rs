@@ -8,6 +8,7 @@ mod chaos;
 mod check;
 mod cluster;
 mod config;
+mod container;
 mod dump;
 mod duration;
 mod file_argument;
@@ -105,6 +106,9 @@ enum Command {
     Manual(manual::Arguments),
     /// Make the scripts of a Kafka installation run controllers with kraftd. Brokers still run on Kafka.
     InstallScripts(install_scripts::Arguments),
+    /// Start or check the controller of kraftd's container image.
+    #[command(subcommand, hide = true)]
+    Container(container::Command),
     /// Print whether kraftd or Kafka handles a command line. The scripts of `install-scripts` use this.
     #[command(hide = true)]
     Serves(serves::Arguments),
@@ -208,6 +212,7 @@ fn perform(arguments: Arguments) -> Outcome {
         Command::Chaos(arguments) => chaos::run(arguments),
         Command::Manual(arguments) => manual::run(&arguments),
         Command::InstallScripts(arguments) => install_scripts::run(&arguments),
+        Command::Container(command) => container::run(command),
         Command::Serves(arguments) => serves::run(&arguments),
         Command::Tethered(arguments) => internal::tethered(&arguments),
         Command::AsOwnerOf(arguments) => internal::as_owner_of(&arguments),

@@ -1,16 +1,18 @@
-//! Finds the configuration file for a command that names none: that of the node that runs on this machine,
-//! whatever the working directory. The sample file in the working directory is the last resort, because it
-//! describes three controllers that may never have been started.
+//! Finds the configuration file for a command that names none: that of the controller that runs on this machine,
+//! whatever the working directory. If none runs, it is the sample in the working directory, or the file of the package or
+//! the image. The first two may describe controllers that have never been started.
 
 use std::{
-    env, fs,
+    env, fs, io,
     path::{Path, PathBuf},
 };
 
 use kraftd::{
-    config::{ConfigError, ENVIRONMENT_OF, Environment, PROVIDERS, Problem, values::Values},
+    config::{
+        ConfigError, ENVIRONMENT_OF, Environment, IMAGE_FILE, PROVIDERS, Problem, values::Values,
+    },
     failure::{Failure, Outcome, fail},
-    machine::running_servers::{self, Server},
+    machine::running_servers::{self, Kind, Server},
     supervisor::as_owner,
 };
 use rustix::process::{Pid, geteuid};
@@ -18,6 +20,7 @@ use rustix::process::{Pid, geteuid};
 use super::quickstart;
 
 pub const DEFAULT_FILE: &str = "config/controller.properties";
+pub const PACKAGE_FILE: &str = "/etc/kraftd/controller.properties";
 
 /// The configuration file of a node, and the overrides of its properties.
 #[derive(Debug, PartialEq, Eq)]
@@ -143,7 +146,7 @@ pub fn environment_of(path: &Path) -> Environment {
 fn own_server(path: &Path) -> Option<Owned> {
     let path = fs::canonicalize(path).ok()?;
     let runs_it = |server: &Server| fs::canonicalize(&server.file).is_ok_and(|file| file == path);
-    let servers = running_servers::kraftd_servers()
+    let servers = running_servers::servers(Kind::Kraftd)
         .into_iter()
         .filter(runs_it);
     let mut processes = servers.filter_map(|server| Owned::of(&server));
@@ -151,22 +154,72 @@ fn own_server(path: &Path) -> Option<Owned> {
 }
 
 fn find() -> Outcome<NodeFile> {
-    // The files of some servers are not accessible: those in containers, and those whose directories are
-    // private.
-    let running = running_servers::kraftd_servers().into_iter();
-    let running = running.filter(Server::names_configuration);
-    let running = running.filter_map(|server| {
+    let mut servers = running_servers::servers(Kind::Kraftd);
+    if servers.is_empty() {
+        servers = running_servers::servers(Kind::Java);
+        servers.retain(|it| {
+            it.node()
+                .is_ok_and(|node| node.roles.contains("controller"))
+        });
+    }
+    let (running, hidden): (Vec<_>, Vec<_>) =
+        servers.into_iter().partition(Server::names_configuration);
+    let running = running.into_iter().filter_map(|server| {
         Some(NodeFile {
             process: Some(Owned::of(&server)?),
             path: server.file,
             overrides: server.overrides,
         })
     });
-    choose(running.collect(), Path::new(DEFAULT_FILE))
+    let running = Vec::from_iter(running);
+    if !running.is_empty() {
+        return choose(running, Path::new(DEFAULT_FILE));
+    }
+    let environment = Environment::of_process();
+    if environment.is_of_image() && environment.can_replace_file() {
+        return Ok(NodeFile::at(IMAGE_FILE.as_ref()));
+    }
+    let of_image = environment.is_of_image().then_some(IMAGE_FILE);
+    let places = Vec::from_iter(
+        [DEFAULT_FILE, PACKAGE_FILE]
+            .into_iter()
+            .chain(of_image)
+            .map(Path::new),
+    );
+    let foreign = hidden.iter().filter_map(Owned::of).find(Owned::is_foreign);
+    of_stopped_node(&places, foreign.filter(|_| !geteuid().is_root()))
+}
+
+/// Returns the first of these files that exists. `foreign` is a running server whose file this user cannot see.
+fn of_stopped_node(places: &[&Path], foreign: Option<Owned>) -> Outcome<NodeFile> {
+    const USE_SUDO: &str = "Run the command with sudo";
+    if let Some(path) = places.iter().find(|it| it.is_file()) {
+        return Ok(NodeFile::at(path));
+    }
+    let is_denied = |path: &&&Path| {
+        path.try_exists()
+            .is_err_and(|it| it.kind() == io::ErrorKind::PermissionDenied)
+    };
+    let mut absolute = places.iter().filter(|it| it.is_absolute());
+    match (foreign, absolute.find(is_denied)) {
+        (Some(Owned { user, .. }), _) => fail!(
+            "a controller runs as {}, and you may not read its configuration file. {USE_SUDO}\n{HOW_TO_NAME}",
+            as_owner::user_name(user)
+        ),
+        (None, Some(path)) => fail!(
+            "no controller runs on this machine, and you may not read {}. {USE_SUDO}\n{HOW_TO_NAME}",
+            path.display()
+        ),
+        (None, None) => fail!(
+            "specify the node's configuration file: no controller runs on this machine, and there is no {}\n{HOW_TO_NAME}",
+            Vec::from_iter(places.iter().map(|it| it.display().to_string())).join(" or ")
+        ),
+    }
 }
 
 pub const HOW_TO_NAME: &str = "hint: add -c FILE. Commands that ask a running cluster also take --bootstrap-controller HOST:PORT";
 
+/// Chooses among the running nodes. There must be at least one.
 fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
     let canonical = |path: &Path| fs::canonicalize(path).ok();
     let is_default = |it: &NodeFile| canonical(&it.path) == canonical(default);
@@ -174,12 +227,6 @@ fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
     match (running.len(), of_default) {
         (1, _) => Ok(running.remove(0)),
         (_, Some(at)) => Ok(running.remove(at)),
-        (0, None) if default.is_file() => Ok(NodeFile::at(default)),
-        (0, None) => fail!(
-            "specify the node's configuration file: no running kraftd server was found on this machine, and {} does \
-             not exist\n{HOW_TO_NAME}",
-            default.display()
-        ),
         // They form one quorum, so any of them will do.
         _ if quickstart::are_controllers(running.iter().map(|it| it.path.as_path())) => {
             running.sort_by(|one, other| one.path.cmp(&other.path));
@@ -189,7 +236,7 @@ fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
             let files = running.iter().map(|it| it.path.display().to_string());
             let files: Vec<String> = files.collect();
             fail!(
-                "several kraftd servers are running on this machine; specify the file of one with -c: {}",
+                "several controllers are running on this machine; specify the file of one with -c: {}",
                 files.join(", ")
             )
         }
@@ -248,12 +295,21 @@ mod tests {
         let missing = dir.path().join("missing");
         let run = || node(&one, &["node.id=7"]);
         assert_eq!(choose(vec![run()], &sample), Ok(run()));
-        assert_eq!(choose(vec![], &sample), Ok(node(&sample, &[])));
-        let said = choose(vec![], &missing).expect_err("no file").to_string();
-        assert!(
-            said.starts_with("specify the node's configuration file: "),
-            "{said}"
+        assert_eq!(
+            of_stopped_node(&[&missing, &sample, &one], None),
+            Ok(node(&sample, &[]))
         );
+        let said = |foreign| {
+            of_stopped_node(&[&missing], foreign)
+                .expect_err("no file")
+                .to_string()
+        };
+        assert!(said(None).starts_with("specify the node's configuration file: "));
+        let of_root = Owned {
+            pid: Pid::INIT,
+            user: 0,
+        };
+        assert!(said(Some(of_root)).starts_with("a controller runs as root, and you may not read"));
         let both = || vec![run(), node(&two, &[])];
         let said = choose(both(), &sample).expect_err("two").to_string();
         let files = format!("{}, {}", one.display(), two.display());

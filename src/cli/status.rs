@@ -26,7 +26,7 @@ use terminal_size::{Width, terminal_size_of};
 
 use super::{
     duration,
-    node_file::{DEFAULT_FILE, HOW_TO_NAME},
+    node_file::{DEFAULT_FILE, HOW_TO_NAME, PACKAGE_FILE},
     progress::Bar,
     target::{self, Cluster},
 };
@@ -175,14 +175,24 @@ fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
         report = report.with_metadata_error(error);
     }
     let report = report.for_this_shell(&cluster.options);
-    let is_sample = arguments.target.config.is_none()
-        && cluster
-            .node
-            .is_some_and(|(file, _)| file == Path::new(DEFAULT_FILE));
-    if is_sample && report.cluster_id.is_none() && report.usable == 0 && !arguments.json {
+    let is_sample = |file: &PathBuf| {
+        [DEFAULT_FILE, PACKAGE_FILE]
+            .iter()
+            .any(|it| file == Path::new(it))
+    };
+    let found = cluster
+        .node
+        .map(|(file, _)| file)
+        .filter(|_| arguments.target.config.is_none());
+    if let Some(sample) = found.filter(is_sample)
+        && report.cluster_id.is_none()
+        && report.usable == 0
+        && !arguments.json
+    {
         fail!(
-            "specify the node's configuration file: no kraftd server is running on this machine, and the node of \
-             {DEFAULT_FILE} is not formatted\n{HOW_TO_NAME}"
+            "specify the node's configuration file: no controller runs on this machine, and the node of {} is not \
+             formatted\n{HOW_TO_NAME}",
+            sample.display()
         )?;
     }
     Ok((report, missing))

@@ -14,6 +14,8 @@ pub mod supervisor;
 
 pub mod machine;
 
+pub mod mounts;
+
 pub mod first_voters;
 
 pub mod check;

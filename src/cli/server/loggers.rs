@@ -10,7 +10,7 @@ const CRATES: [(&str, &[&str]); 5] = [
     ("kraftd_base", &["keys", "meters", "properties", "stopping", "time", "words"]),
     ("kraftd_raft", &["stored"]),
     ("kraftd_node", &["beans", "client", "config", "console", "driver", "files", "history", "log", "procfs", "server", "status", "transport"]),
-    ("kraftd_tools", &["adopt", "chaos", "check", "failure", "first_voters", "inspect", "machine", "plans", "recover", "supervisor", "voters", "zookeeper"]),
+    ("kraftd_tools", &["adopt", "chaos", "check", "failure", "first_voters", "inspect", "machine", "mounts", "plans", "recover", "supervisor", "voters", "zookeeper"]),
     ("kraftd", &["cli"]),
 ];
 

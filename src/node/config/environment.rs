@@ -26,6 +26,15 @@ const ADVERTISED: &str = "KAFKA_ADVERTISED_LISTENERS";
 const LISTENERS: &str = "KAFKA_LISTENERS";
 const ROLES: &str = "KAFKA_PROCESS_ROLES";
 
+/// kraftd's image sets this variable.
+const IMAGE_SWITCH: &str = "KRAFTD_IMAGE";
+/// The file of a node in that image. It is missing unless it is mounted.
+pub const IMAGE_FILE: &str = "/mnt/shared/config/server.properties";
+/// The volume that the image declares for the data.
+pub const IMAGE_VOLUME: &str = "/var/lib/kafka/data";
+/// The default of `log.dirs`.
+const KAFKAS_DIRECTORY: &str = "/tmp/kafka-logs";
+
 /// Where the images of Apache and Confluent expect stores, and files with their passwords.
 const SECRETS: &str = "/etc/kafka/secrets";
 
@@ -115,6 +124,22 @@ impl Environment {
     /// Whether a node needs no file.
     pub fn can_replace_file(&self) -> bool {
         self.container_keys().is_ok_and(|keys| !keys.is_empty())
+    }
+
+    pub fn is_of_image(&self) -> bool {
+        self.0.contains_key(IMAGE_SWITCH)
+    }
+
+    /// Returns the text that stands for a missing file. In kraftd's image, it puts the data into the volume, unless a
+    /// volume is mounted at Kafka's default directory instead.
+    pub(super) fn default_file(&self, exists: impl Fn(&str) -> bool) -> String {
+        let keeps_default =
+            exists(KAFKAS_DIRECTORY) && !exists(&format!("{IMAGE_VOLUME}/meta.properties"));
+        // `log.dirs` would win over `log.dir`.
+        match self.is_of_image() && !keeps_default && self.value("KAFKA_LOG_DIR").is_empty() {
+            true => format!("log.dirs={IMAGE_VOLUME}"),
+            false => String::new(),
+        }
     }
 
     fn container_keys(&self) -> Result<BTreeMap<String, String>, Problem> {
@@ -256,6 +281,26 @@ fn key(variable: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_image_keeps_its_data_in_the_volume_unless_it_has_another_place() {
+        let file = |variables: &[&str], existing: &[&str]| {
+            let variables = variables.iter().map(|it| (it.to_string(), "1".to_owned()));
+            Environment(variables.collect()).default_file(|path| existing.contains(&path))
+        };
+        let (in_volume, formatted) = (
+            "log.dirs=/var/lib/kafka/data",
+            "/var/lib/kafka/data/meta.properties",
+        );
+        assert_eq!(file(&[IMAGE_SWITCH], &[]), in_volume);
+        assert_eq!(
+            file(&[IMAGE_SWITCH], &[KAFKAS_DIRECTORY, formatted]),
+            in_volume
+        );
+        assert_eq!(file(&[IMAGE_SWITCH], &[KAFKAS_DIRECTORY]), "");
+        assert_eq!(file(&[IMAGE_SWITCH, "KAFKA_LOG_DIR"], &[]), "");
+        assert_eq!(file(&[CONTAINER_SWITCH], &[]), "");
+    }
 
     #[test]
     fn the_variables_of_the_images_name_stores_and_passwords() {

@@ -54,7 +54,7 @@ pub use client::ClientSecurity;
 pub use connections::ConnectionLimits;
 pub use controller_listener::ControllerListener;
 pub use endpoints::Endpoints;
-pub use environment::{CONTAINER_SWITCH, ENVIRONMENT_OF, Environment};
+pub use environment::{CONTAINER_SWITCH, ENVIRONMENT_OF, Environment, IMAGE_FILE, IMAGE_VOLUME};
 pub use exporter::ExporterAgent;
 pub(crate) use exporter::rules_warnings;
 pub use java_command::{JavaCommand, NoJava, RealJava, SERVER_CLASS, main_jar};

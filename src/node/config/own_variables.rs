@@ -7,10 +7,12 @@ use super::{Environment, Warning, environment::own_variable};
 const PREFIX: &str = "KRAFTD_";
 
 /// The variables that do not stand for a key.
-const KNOWN: [&str; 10] = [
+const KNOWN: [&str; 12] = [
     "KRAFTD_BOOTSTRAP_CONTROLLER",
     "KRAFTD_COMMAND_CONFIG",
     "KRAFTD_CONTAINER",
+    "KRAFTD_IMAGE",
+    "KRAFTD_INITIAL_CONTROLLERS",
     "KRAFTD_JAVA_COMMAND",
     "KRAFTD_JAVA_HOME",
     "KRAFTD_LOG",

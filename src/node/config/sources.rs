@@ -97,7 +97,7 @@ impl Values {
             Err(error)
                 if error.kind() == io::ErrorKind::NotFound && environment.can_replace_file() =>
             {
-                String::new()
+                environment.default_file(|it| Path::new(it).exists())
             }
             Err(error) => {
                 let problem = Problem::unreadable(path, &error);

@@ -101,12 +101,11 @@ pub fn process(pid: Pid) -> Option<Process> {
     })
 }
 
-/// Returns the `kraftd server` processes of this machine, except those in containers. For a node with both roles,
-/// returns only the supervisor.
-pub fn kraftd_servers() -> Vec<Server> {
+/// Returns the servers of one kind on this machine, except those in containers. For a node with both roles, returns
+/// only the supervisor.
+pub fn servers(kind: Kind) -> Vec<Server> {
     let all = all();
-    let runs_itself =
-        |process: &&Process| process.is(Kind::Kraftd) && !process.is_part_of_node(&all);
+    let runs_itself = |process: &&Process| process.is(kind) && !process.is_part_of_node(&all);
     let servers = all.iter().filter(runs_itself);
     servers
         .filter_map(|process| process.server.clone())
@@ -236,10 +235,12 @@ impl Server {
         Some((Kind::Java, PathBuf::from(file), overrides))
     }
 
-    /// Whether its file is accessible from here and may be a configuration.
+    /// Whether its file is accessible from here and may be a configuration, or whether its variables replace the file.
     pub fn names_configuration(&self) -> bool {
-        let found = fs::metadata(&self.file);
-        let may_be = found.is_ok_and(|found| found.is_file() && found.len() <= MAX_FILE_BYTES);
+        let may_be = match fs::metadata(&self.file) {
+            Ok(found) => found.is_file() && found.len() <= MAX_FILE_BYTES,
+            Err(_) => Environment::of(self.pid.as_raw_nonzero().get()).can_replace_file(),
+        };
         may_be && self.file.is_absolute()
     }
 

@@ -56,7 +56,7 @@ fn status_uses_the_file_of_the_running_server_by_default() {
     other.typed(&[START, "-daemon", FILE]);
     other.wait_until("serves", || other.serves());
     let (_, said) = status(Path::new("/"), &[]);
-    let several = "several kraftd servers are running on this machine";
+    let several = "several controllers are running on this machine";
     assert!(said.starts_with(several) && said.contains(&read), "{said}");
 }
 
