@@ -265,9 +265,12 @@ impl Raft {
             Some(_) | None => "the leader is not responding",
         };
         let at = early_at.min(times_out_at);
+        // The others may be refused until a stalled leader resigns. After that, they still need time for their election.
+        let resigns_after_ms = self.check_quorum_ms() - self.options.fetch_timeout_ms;
+        let delay_ms = resigns_after_ms + self.options.election_timeout_ms / 2;
         // Nothing may delay the replacement of a leader that has crashed.
         match at < self.goes_last_until && follower.lost != Some(LeaderLoss::Disconnected) {
-            true => (at.plus_ms(self.options.election_timeout_ms / 2), why),
+            true => (at.plus_ms(delay_ms), why),
             false => (at, why),
         }
     }
