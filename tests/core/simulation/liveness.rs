@@ -26,7 +26,7 @@ use crate::simulation::{
     world::{World, run},
 };
 
-pub const SEEDS: u64 = 200;
+pub const SEEDS: u64 = 300;
 /// A large write has some values of this size. No other write is as large as one of them.
 const VALUE_BYTES: usize = 30_000;
 const VALUES: usize = 8;
@@ -91,16 +91,26 @@ fn writes_commit_despite_lasting_faults() {
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn seeds_at_the_limits_of_the_promise_pass() {
     for (seed, case) in [
-        (100_008, Mark::GapInAllFetches),
-        (100_700, Mark::LargeWriteHeld),
+        (30, Mark::GapInAllFetches),
+        (7_401_755, Mark::LargeWriteHeld),
         (106_535, Mark::VoterKeptForHistoryId),
-        (118_815, Mark::LeaderNotedAfterOtherVote),
     ] {
         run_case(Plan::with_lasting_faults(seed), case);
     }
     // These seeds have met such cases by chance. The script `late_pre_vote.txt` keeps that of the last one.
-    for seed in [1_203, 1_499, 3_407, 3_931, 111_518, 647_478_346] {
+    for seed in [1_203, 1_499, 3_407, 3_931, 111_518, 118_815, 647_478_346] {
         run(Plan::with_lasting_faults(seed));
+    }
+}
+
+/// With a short timeout, the leader held a Fetch for a quarter of it. That left too little time for the next sync.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn a_held_fetch_leaves_time_for_a_slow_sync() {
+    for seed in [
+        7_300_236, 7_301_026, 7_301_687, 7_305_387, 7_305_949, 7_406_042,
+    ] {
+        run_case(Plan::with_lasting_faults(seed), Mark::AllFollowersSlow);
     }
 }
 
@@ -116,6 +126,10 @@ fn a_far_and_slow_leader_is_replaced_in_time() {
         ..Plan::with_lasting_faults(seed)
     };
     run(plan(200_584));
+    // A follower got small responses after its restart, and needed too many round trips to catch up.
+    for seed in [7_300_315, 7_300_485, 7_300_650] {
+        run(plan(seed));
+    }
     let (test, seeds) = ("a_far_and_slow_leader_is_replaced_in_time", seeds(SEEDS));
     let coverage = run_seeds(test, seeds.clone(), plan);
     assert_reached(
@@ -133,6 +147,13 @@ fn a_far_and_slow_leader_is_replaced_in_time() {
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn the_offer_of_a_snapshot_protects_no_leader() {
     run(Plan::with_lasting_faults(104_856));
+}
+
+/// Two leaders with a wrong MTU took turns. Each refused the pre-votes of the healthy voters, and timed out just later.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn a_stalled_leader_goes_last_also_if_it_times_out_last() {
+    run(Plan::with_lasting_faults(7_406_988));
 }
 
 /// A leader with lossy links stayed too long, because it counted the request for the first chunk as progress. The
@@ -380,7 +401,9 @@ impl World {
     }
 
     fn slow_down_followers(&mut self, leader: NodeId, promise: &mut Promise) {
-        let sync_ms = self.plan.fetch_timeout_ms * self.rng.random_range(50..=135) / 100;
+        // The leader measures its timeout with its own clock, which may run fast.
+        let percent = self.rng.random_range(50..=135);
+        let sync_ms = self.plan.fetch_timeout_ms * percent / (100 + self.plan.skew_percent / 2);
         let down = self.rng.random_range(0..=self.nodes.len() / 2);
         let followers = self.node_ids().into_iter().filter(|id| *id != leader);
         for (at, id) in followers.enumerate() {
@@ -389,6 +412,7 @@ impl World {
                 self.kill(id);
             }
         }
+        promise.faults += &format!(", {sync_ms} ms for a sync");
         // A write may arrive just after the followers have begun to sync earlier ones.
         promise.limit_ms += 2 * sync_ms;
         self.coverage.reach(Mark::AllFollowersSlow);
@@ -466,12 +490,28 @@ impl World {
         })
     }
 
+    /// Makes the commit that is owed after the faults possible, if no client has written since they ended. All of them may
+    /// be waiting for lost answers. Returns whether it has written.
+    pub fn write_if_idle(&mut self) -> bool {
+        let is_idle =
+            |(id, _): &(NodeId, Epoch)| self.nodes[id].end() == self.checker.committed_end();
+        let Some((leader, _)) = self.serving_leader().filter(is_idle) else {
+            return false;
+        };
+        self.write(leader, 1, 1);
+        true
+    }
+
     fn write_large(&mut self, leader: NodeId) {
-        let value = format!("{:VALUE_BYTES$}", self.now.0).replace(' ', "x");
+        self.write(leader, VALUES, VALUE_BYTES);
+    }
+
+    fn write(&mut self, leader: NodeId, values: usize, bytes: usize) {
+        let value = format!("{:bytes$}", self.now.0).replace(' ', "x");
         if !self.plan.controllers {
-            return self.append_value(leader, value, VALUES);
+            return self.append_value(leader, value, values);
         }
-        let request = set_many("large", VALUES, &value);
+        let request = set_many("large", values, &value);
         let life = self.node(leader).life;
         self.with(leader, life, |core, now| {
             core.on_request(now, now.time, TOKEN, 1, request);

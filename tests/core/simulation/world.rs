@@ -187,6 +187,8 @@ pub struct World {
     /// Where the committed log ended when all faults did, and by when more must be committed.
     pub healed_at: Offset,
     pub owes_commit: Option<Time>,
+    /// Whether the leader has been given something to commit ([`World::write_if_idle`]).
+    has_asked_for_commit: bool,
     /// As planned, or later if a node has much to copy.
     ends_at: Time,
     /// Where the longest log ended when clients stopped requesting changes.
@@ -271,6 +273,7 @@ impl World {
             healed: false,
             healed_at: Offset(0),
             owes_commit: None,
+            has_asked_for_commit: false,
             ends_at: Time(plan.ends_at_ms * 1000),
             rested_at: None,
             rush_until: Time(0),
@@ -332,6 +335,13 @@ impl World {
             return false;
         }
         self.now = time;
+        if self.owes_commit.is_some_and(|until| until < time) && !self.has_asked_for_commit {
+            self.has_asked_for_commit = true;
+            if self.write_if_idle() {
+                let until = time.plus_ms(self.plan.election_timeout_ms);
+                self.owes_commit = self.owes_commit.and(Some(until));
+            }
+        }
         assert!(
             self.owes_commit.is_none_or(|until| until >= time),
             "nothing is committed five election timeouts after all faults have ended:{}",
