@@ -1,5 +1,5 @@
-//! `kraftd container`: the command and the health check of kraftd's image. It is configured like apache/kafka: variables
-//! set keys, and win over a mounted file. The first start formats the directory.
+//! `kraftd container`: the command and the health check of kraftd's image. It is configured like apache/kafka:
+//! variables set keys, and win over a mounted file. The first start formats the directory.
 
 use std::{
     env, fs,

@@ -1,6 +1,6 @@
 //! Finds the configuration file for a command that names none: that of the controller that runs on this machine,
-//! whatever the working directory. If none runs, it is the sample in the working directory, or the file of the package or
-//! the image. The first two may describe controllers that have never been started.
+//! whatever the working directory. If none runs, it is the sample in the working directory, or the file of the package
+//! or the image. The first two may describe controllers that have never been started.
 
 use std::{
     env, fs, io,

@@ -2,8 +2,8 @@
 //!
 //! - The leader has resigned, or the node at its address says that it does not lead.
 //! - Its port refuses a new connection. Its process has ended, unless a firewall rejects this voter.
-//! - No complete response to a Fetch has arrived for `controller.quorum.fetch.timeout.ms`. Brokers drop a late response,
-//!   too, so waiting longer would commit records that they cannot fetch. Answers to other requests do not
+//! - No complete response to a Fetch has arrived for `controller.quorum.fetch.timeout.ms`. Brokers drop a late
+//!   response, too, so waiting longer would commit records that they cannot fetch. Answers to other requests do not
 //!   count. The timeout does not run while the follower waits for its own disk, and it is extended by the time for
 //!   which a request about the follower's membership has held up the Fetch.
 //!

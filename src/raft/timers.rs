@@ -265,7 +265,7 @@ impl Raft {
             Some(_) | None => "the leader is not responding",
         };
         let at = early_at.min(times_out_at);
-        // The others may be refused until a stalled leader resigns. After that, they still need time for their election.
+        // The others may be refused until a stalled leader resigns. They then need time for an election.
         let resigns_after_ms = self.check_quorum_ms() - self.options.fetch_timeout_ms;
         let delay_ms = resigns_after_ms + self.options.election_timeout_ms / 2;
         // Nothing may delay the replacement of a leader that has crashed.

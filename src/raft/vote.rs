@@ -181,7 +181,7 @@ impl Raft {
             }
         }
 
-        // A pre-vote promises nothing, so only a real vote is saved. One that tries an address is no part of an election.
+        // A pre-vote promises nothing, so only a real vote is saved. The try of an address is no election.
         let granted = match request.pre_vote {
             true if tries_address(&request.unknown_tagged_fields) => self.may_vote(),
             true => self.grants_pre_vote(now, candidate, end),

@@ -154,7 +154,7 @@ pub fn ended(code: ExitCode) -> ExitCode {
     }
 }
 
-/// The log output of a server, for lines of one level. Lines that cannot be written are lost, and the process continues.
+/// The log output of a server, for lines of one level. If a line cannot be written, it is lost.
 pub struct Log(pub Level);
 
 impl Write for Log {

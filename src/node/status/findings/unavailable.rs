@@ -136,8 +136,8 @@ fn failed(voter: &VoterReport, report: &Report) -> Option<(Cause, String)> {
     Some((cause, what))
 }
 
-/// Whether a voter has answered under a name that no longer resolves. Docker and Kubernetes remove the name of a stopped
-/// container. A lookup of it then fails, or waits for a name server outside.
+/// Whether a voter has answered under a name that no longer resolves. Docker and Kubernetes remove the name of a
+/// stopped container. A lookup of it then fails, or waits for a name server outside.
 fn has_lost_its_name(voter: &VoterReport) -> bool {
     let answered = voter
         .peer_status
