@@ -1,5 +1,5 @@
-//! The mounts of a container, and whether a metadata directory in them outlasts it. A node that loses its directory with
-//! each new container would silently found an empty cluster.
+//! The mounts of a container, and whether a metadata directory in them outlasts it. A node that loses its directory
+//! with each new container would silently found an empty cluster.
 
 use std::{
     fs, io,

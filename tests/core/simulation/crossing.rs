@@ -1,5 +1,5 @@
-//! Crosses the features of a controller. Some of its states last only for moments, and an input that is rare, too, could
-//! miss them in thousands of seeds. These runs stretch such moments, and count which [`Input`] has met which
+//! Crosses the features of a controller. Some of its states last only for moments, and an input that is rare, too,
+//! could miss them in thousands of seeds. These runs stretch such moments, and count which [`Input`] has met which
 //! [`Situation`]. Every pair that can occur must occur.
 
 use std::fs;
@@ -267,7 +267,8 @@ impl World {
         self.coverage.cross(input, situations);
     }
 
-    /// Whether an event arrives a little later. The rarest inputs of a leader often wait like that until it takes steps.
+    /// Whether an event arrives a little later. The rarest inputs of a leader often wait like that until it takes
+    /// steps.
     pub fn postpones(&mut self, event: &Event) -> bool {
         let id = match event {
             _ if !self.plan.is_crossed || self.healed => return false,

@@ -490,8 +490,8 @@ impl World {
         })
     }
 
-    /// Makes the commit that is owed after the faults possible, if no client has written since they ended. All of them may
-    /// be waiting for lost answers. Returns whether it has written.
+    /// Makes the commit that is owed after the faults possible, if no client has written since they ended. All of them
+    /// may be waiting for lost answers. Returns whether it has written.
     pub fn write_if_idle(&mut self) -> bool {
         let is_idle =
             |(id, _): &(NodeId, Epoch)| self.nodes[id].end() == self.checker.committed_end();

@@ -302,7 +302,8 @@ impl Plan {
     }
 
     /// Adds what the seed draws to a plan with controllers: how probes reach brokers, moves, a dynamic quorum with new
-    /// addresses, and more settings. What the plan has already stays. Tests of one scenario or one named seed do without this.
+    /// addresses, and more settings. What the plan has already stays. Tests of one scenario or one named seed do
+    /// without this.
     pub fn mixed(mut self) -> Plan {
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
         // The first stream has chosen the faults.
