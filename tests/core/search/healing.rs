@@ -28,6 +28,9 @@ impl Quorum {
         quorum.settle()?;
         for round in 1..=ROUNDS {
             for id in quorum.nodes.keys().copied().collect::<Vec<NodeId>>() {
+                if quorum.has_perfect_double() {
+                    return Ok(());
+                }
                 let runs = quorum.nodes[&id].raft.is_some();
                 if runs && (!quorum.leads(id) || round % LEADER_WAITS_ONE_IN == 0) {
                     quorum.left.waits = 1;
@@ -35,17 +38,17 @@ impl Quorum {
                     quorum.settle()?;
                 }
             }
-            if quorum.is_well()? {
+            if quorum.has_perfect_double() || quorum.is_well()? {
                 return Ok(());
             }
         }
         Err(format!("it does not get well again: {}", quorum.roles()))
     }
 
-    /// Takes steps until none is left.
+    /// Takes steps until none is left, or until the limit at which the search ends, too.
     fn settle(&mut self) -> Result<(), String> {
         for _ in 0..MAX_STEPS {
-            let Some(step) = self.steps().pop() else {
+            let Some(step) = self.steps().pop().filter(|_| !self.has_perfect_double()) else {
                 return Ok(());
             };
             self.take(&step)?;

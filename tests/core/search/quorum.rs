@@ -477,7 +477,7 @@ impl Quorum {
 
     /// Whether a stranger leads the very epoch that its former disk has led, and sends no claim. Nothing in Kafka's
     /// Fetch tells the two apart (docs/QUORUM.md).
-    fn has_perfect_double(&self) -> bool {
+    pub(crate) fn has_perfect_double(&self) -> bool {
         let strangers = self.nodes.values().filter(|it| it.stranger.is_some());
         let mut leaders = strangers
             .filter_map(|it| it.raft.as_ref())
