@@ -48,6 +48,10 @@ const CATCH_UP_CHECK_MS: u64 = 1000;
 /// How long to wait before another snapshot is written if there was no room for the last one.
 const RETRY_MS: u64 = 60_000;
 
+/// The same, while a broker cannot start without the snapshot. It is not the rule, because each attempt fills the disk
+/// for a moment, and an append that meets a full disk stops the node.
+const RETRY_FOR_BROKER_MS: u64 = 2000;
+
 /// When to write and when to delete snapshots. Names are those of `server.properties`.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotOptions {
@@ -78,8 +82,8 @@ pub(super) struct Snapshots {
     kept: BTreeMap<OffsetAndEpoch, KeptSnapshot>,
     /// The snapshot that is being written.
     writing: Option<(OffsetAndEpoch, KeptSnapshot)>,
-    /// When to write the next snapshot, because there was no room for the last one.
-    retry_at: Option<Time>,
+    /// When the last snapshot failed for lack of room, unless another one has been begun since.
+    failed_at: Option<Time>,
     /// The log before this snapshot is being deleted.
     dropping: Option<OffsetAndEpoch>,
     /// When to try again to delete what a replica has needed.
@@ -104,7 +108,7 @@ impl Snapshots {
             options,
             kept,
             writing: None,
-            retry_at: None,
+            failed_at: None,
             dropping: None,
             drop_at: None,
             bytes_since: 0,
@@ -144,9 +148,8 @@ impl Snapshots {
         wanted_end: Option<Offset>,
         voters: impl FnOnce(Offset) -> Vec<ControlRecord>,
     ) -> Option<(OffsetAndEpoch, SnapshotBatches)> {
-        let is_wanted =
-            self.retry_at.is_none() && wanted_end.is_some_and(|end| end <= replayed.end().offset);
-        if !self.is_possible(replayed) || !(is_wanted || self.is_due(now)) {
+        let is_wanted = wanted_end.is_some_and(|end| end <= replayed.end().offset);
+        if !self.is_possible(replayed) || !self.is_due(now, is_wanted) {
             return None;
         }
         let id = replayed.end();
@@ -156,7 +159,7 @@ impl Snapshots {
             timestamp_ms: replayed.last_timestamp_ms(),
         };
         self.writing = Some((id, kept));
-        self.retry_at = None;
+        self.failed_at = None;
         self.bytes_since = 0;
         self.since = now.time;
         let content = LoadedSnapshot {
@@ -168,10 +171,14 @@ impl Snapshots {
         Some((id, SnapshotBatches::new(content, Default::default())))
     }
 
-    fn is_due(&self, now: Now) -> bool {
+    /// A broker that waits for a snapshot keeps fetching, so its retry needs no deadline.
+    fn is_due(&self, now: Now, is_wanted: bool) -> bool {
         let is_large = self.bytes_since >= self.options.max_bytes_between_snapshots;
-        ((is_large || self.precedes_transaction) && self.retry_at.is_none())
-            || self.by_time().is_some_and(|due| due <= now.time)
+        let is_needed = match self.failed_at {
+            Some(failed_at) => is_wanted && now.time.ms_since(failed_at) >= RETRY_FOR_BROKER_MS,
+            None => is_wanted || is_large || self.precedes_transaction,
+        };
+        is_needed || self.by_time().is_some_and(|due| due <= now.time)
     }
 
     fn is_possible(&self, replayed: &Replayed) -> bool {
@@ -184,8 +191,8 @@ impl Snapshots {
 
     /// Returns when a snapshot is due even if little was written, or `None` if nothing was written.
     fn by_time(&self) -> Option<Time> {
-        if self.retry_at.is_some() {
-            return self.retry_at;
+        if let Some(failed_at) = self.failed_at {
+            return Some(failed_at.plus_ms(RETRY_MS));
         }
         let interval = self.options.max_snapshot_interval_ms;
         let wanted = interval > 0 && self.bytes_since > 0;
@@ -209,7 +216,7 @@ impl Snapshots {
     pub(super) fn failed(&mut self, id: OffsetAndEpoch, now: Now) {
         if let Some((_, kept)) = self.writing.take_if(|(writing, _)| *writing == id) {
             self.bytes_since += kept.log_bytes;
-            self.retry_at = Some(now.time.plus_ms(RETRY_MS));
+            self.failed_at = Some(now.time);
         }
     }
 
@@ -570,7 +577,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_failed_is_retried_after_a_minute() {
+    fn a_snapshot_that_failed_is_retried_after_a_minute_or_sooner_for_a_broker() {
         let at = |ms: u64| Now {
             time: Time::default().plus_ms(ms),
             ..Default::default()
@@ -581,7 +588,7 @@ mod tests {
         };
         let mut snapshots = Snapshots::new(options, BTreeMap::new(), at(0));
         snapshots.committed(100);
-        assert!(snapshots.is_due(at(0)));
+        assert!(snapshots.is_due(at(0), false));
         let (id, _) = week().pop_first().expect("one");
         let kept = KeptSnapshot {
             bytes: 0,
@@ -591,8 +598,10 @@ mod tests {
         snapshots.writing = Some((id, kept));
         snapshots.failed(id, at(5));
         assert_eq!(snapshots.bytes_since, 100);
-        assert!(!snapshots.is_due(at(RETRY_MS)));
-        assert!(snapshots.is_due(at(RETRY_MS + 5)));
+        assert!(!snapshots.is_due(at(RETRY_MS), false));
+        assert!(snapshots.is_due(at(RETRY_MS + 5), false));
+        assert!(!snapshots.is_due(at(RETRY_FOR_BROKER_MS), true));
+        assert!(snapshots.is_due(at(RETRY_FOR_BROKER_MS + 5), true));
     }
 
     #[test]

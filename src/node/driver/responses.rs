@@ -29,8 +29,8 @@ pub fn snapshot_event(
         }
         Err(error) if error.is_out_of_space() => {
             tracing::error!(
-                "cannot write snapshot {id}; retrying in a minute. Until then the log grows, and this node stops if \
-                 the log fills the disk: {error}"
+                "cannot write snapshot {id}; retrying within a minute. Until then the log grows, and this node stops \
+                 if the log fills the disk: {error}"
             );
             Ok(LogEvent::SnapshotFailed { id })
         }

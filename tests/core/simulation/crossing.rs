@@ -20,7 +20,7 @@ use crate::simulation::{
     plan::Plan,
     run_seeds, seeds,
     watch::MAX_SUMMED_BYTES,
-    world::{Event, World},
+    world::{Event, World, run},
 };
 
 pub const SEEDS: u64 = 100;
@@ -99,6 +99,13 @@ fn every_input_meets_every_situation() {
         missed.is_empty() || !must_reach_rare_cases(&seeds, SEEDS),
         "these never met: {missed:?}"
     );
+}
+
+/// A broker with an empty log waited a minute for a snapshot, because the leader's disk had been full for a moment.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn a_snapshot_that_failed_does_not_hold_up_a_broker() {
+    run(Plan::crossed(7_400_025));
 }
 
 #[test]
