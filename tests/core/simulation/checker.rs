@@ -85,23 +85,10 @@ impl Checker {
     }
 
     /// Checks that a voter votes for only one candidate in an epoch, also across restarts.
-    pub fn on_vote(
-        &mut self,
-        voter: NodeId,
-        epoch: Epoch,
-        candidate: ReplicaKey,
-        coverage: &mut Coverage,
-    ) {
+    pub fn on_vote(&mut self, voter: NodeId, epoch: Epoch, candidate: ReplicaKey) {
         // A node that restarts without its leader among the voters notes that leader as its vote. That leader is
-        // elected already, so this is no second vote.
+        // elected already, so this is no second vote (`voters_leader_unknown_at_restart.txt`).
         if candidate.directory_id == Uuid::ZERO && self.leaders.get(&epoch) == Some(&candidate.id) {
-            if self
-                .votes
-                .get(&(epoch, voter))
-                .is_some_and(|it| it.id != candidate.id)
-            {
-                coverage.reach(Mark::LeaderNotedAfterOtherVote);
-            }
             return;
         }
         let first = *self.votes.entry((epoch, voter)).or_insert(candidate);

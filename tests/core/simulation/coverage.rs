@@ -157,8 +157,6 @@ pub enum Mark {
     DeposedByLatePreVote,
     /// A large write met its time limit only because the limit counts from its append.
     LargeWriteHeld,
-    /// A node saved the elected leader as its vote, after it had voted for another candidate.
-    LeaderNotedAfterOtherVote,
     /// The administrator did not remove a voter, because the leader lacked the history id.
     VoterKeptForHistoryId,
     /// No Fetch reached the active controller for a second.

@@ -74,8 +74,7 @@ impl World {
             self.compare_image(id);
         }
         if let Some(candidate) = voted {
-            self.checker
-                .on_vote(id, epoch, candidate, &mut self.coverage);
+            self.checker.on_vote(id, epoch, candidate);
         }
         if became_leader {
             self.checker.on_leader(&self.nodes[&id], epoch);
