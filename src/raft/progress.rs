@@ -229,19 +229,13 @@ impl Progress {
         asked: usize,
     ) -> usize {
         self.catching_up.retain(|_, it| now.time < it.expires);
-        let before = self.catching_up.remove(&replica);
-        let mut chunk_size = before.map(|it| it.chunk_size).unwrap_or_default();
-        let max_bytes = chunk_size.limit((end, position), asked);
-        if self.catching_up.len() < MAX_OBSERVERS {
-            self.catching_up.insert(
-                replica,
-                CatchUp {
-                    chunk_size,
-                    ..CatchUp::new(now, end)
-                },
-            );
+        if self.catching_up.len() >= MAX_OBSERVERS && !self.catching_up.contains_key(&replica) {
+            return ResponseSize::default().limit((end, position), asked);
         }
-        max_bytes
+        let renewed = CatchUp::new(now, end);
+        let known = self.catching_up.entry(replica).or_insert(renewed);
+        (known.needs, known.expires) = (end, renewed.expires);
+        known.chunk_size.limit((end, position), asked)
     }
 
     /// Returns the offsets from which replicas need the log, if they catch up from a snapshot.
@@ -302,11 +296,10 @@ impl Progress {
     }
 
     fn tracked_mut(&mut self, key: ReplicaKey) -> Option<&mut Replica> {
-        let voter = self
-            .voters
-            .get_mut(&key.id)
-            .filter(|_| self.voter_set.has(key));
-        voter.or_else(|| self.observers.get_mut(&key))
+        match self.voter_set.has(key) {
+            true => self.voters.get_mut(&key.id),
+            false => self.observers.get_mut(&key),
+        }
     }
 
     fn replica_mut(&mut self, now: Now, key: ReplicaKey) -> Option<&mut Replica> {
