@@ -109,7 +109,8 @@ impl Raft {
             ));
         } else if self.looks_for_older_quorum() {
             self.postpone_election(now.time.plus_ms(self.options.election_timeout_ms));
-        } else if only_voter {
+        } else if only_voter && self.state.leader != Some(own) {
+            // A former leader stays resigned until its first step. It could not return from a round of pre-votes.
             self.become_prospective(now, "it is the only voter");
         }
 

@@ -430,11 +430,7 @@ impl Raft {
 
     /// Ends a failed round of pre-votes: returns to the leader, or waits for one if there is none.
     pub(super) fn give_up_pre_vote(&mut self, now: Now) {
-        match self
-            .state
-            .leader
-            .filter(|leader| *leader != self.options.node_id)
-        {
+        match self.state.leader {
             Some(leader) => {
                 let epoch = self.state.epoch;
                 self.become_follower(now, epoch, leader, "it did not win a majority of pre-votes");

@@ -231,6 +231,13 @@ fn no_live_broker_is_taken_for_dead() {
     );
 }
 
+/// The only voter panicked if it was stopped right after its restart.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn the_only_voter_may_stop_before_it_leads_again() {
+    world::run(Plan::with_processes(7_500_070).mixed());
+}
+
 #[test]
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn moves_survive_every_seed() {
