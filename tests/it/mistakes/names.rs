@@ -3,19 +3,50 @@
 
 use std::{fs, net::TcpListener, process::Command, thread, time::Duration};
 
+use kraftd::protocol::{Epoch, ErrorCode, Offset};
+
 use super::{
     disks::with_hosts,
     site::{CLUSTER_ID, Site, TIMEOUT, exit_code_and_output, kraftd},
 };
 use testing::{
+    client::Client,
     needs,
     process::{free_port, new_command, run_to_end, wait_for},
+    requests::fetch_request,
 };
 
 /// An address that is assigned to no host (RFC 5737).
 const ELSEWHERE: &str = "192.0.2.1";
 /// A name that never resolves (RFC 2606).
 const NO_NAME: &str = "no-such-host.invalid";
+
+/// A Java broker looks the leader's name up again only when its connection ends.
+#[test]
+fn a_broker_that_takes_a_follower_for_the_leader_is_disconnected() {
+    let voters = [free_port(), free_port()].map(|port| ("127.0.0.1", port));
+    let sites = [1, 2].map(|id| Site::of(id, &voters));
+    sites.iter().for_each(|site| site.format(CLUSTER_ID));
+    let _running = sites.each_ref().map(Site::start);
+    let leader = wait_for("a leader", TIMEOUT, || {
+        sites.iter().position(Site::leads).ok_or("none".to_owned())
+    });
+    let follower = &sites[1 - leader];
+    let mut broker = Client::connect(follower.port).expect("a connection");
+    let (mut epoch, mut refusals) = (Epoch(0), 0);
+    wait_for("the end of the connection", TIMEOUT, || {
+        let fetch = fetch_request(CLUSTER_ID, epoch, Offset(0), Epoch(0));
+        let Ok(response) = broker.call(17, fetch) else {
+            return Ok(());
+        };
+        let result = &response.responses[0].partitions[0];
+        epoch = result.current_leader.leader_epoch;
+        refusals += usize::from(result.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        Err(format!("{refusals} refusals"))
+    });
+    assert!(refusals > 2, "it was disconnected at once");
+    follower.wait_for_lines("it keeps fetching from this node, but the leader is");
+}
 
 #[test]
 fn a_port_that_is_in_use_is_reported() {

@@ -3,7 +3,7 @@
 use std::{io, net::SocketAddr, ops::RangeInclusive, time::Duration};
 
 use kraftd_base::words::counted;
-use kraftd_protocol::{api::ApiKey, wire::Malformed};
+use kraftd_protocol::{NodeId, api::ApiKey, wire::Malformed};
 use kraftd_security::sasl::Refusal;
 use thiserror::Error;
 use tracing::{debug, info};
@@ -54,6 +54,10 @@ pub(super) enum End {
     Unconfirmed(String),
     #[error(transparent)]
     NoKeys(#[from] NoKeys),
+    #[error(
+        "it keeps fetching from this node, but the leader is {0}. It cannot reach that node, or has an old address for it"
+    )]
+    Misdirected(NodeId),
     #[error("this node is shutting down")]
     Shutdown,
     #[error("its slot is needed for another connection")]
@@ -141,6 +145,7 @@ impl End {
             | End::Expired
             | End::Unconfirmed(_)
             | End::NoKeys(_)
+            | End::Misdirected(_)
             | End::Unauthenticated(_)
             | End::Malformed(_)
             | End::Foreign(_)

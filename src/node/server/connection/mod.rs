@@ -12,6 +12,7 @@ mod large_messages;
 pub mod listener;
 pub(super) mod logins;
 pub(super) mod open_files;
+mod redirects;
 
 use std::{
     future,
@@ -52,6 +53,7 @@ use self::{
     end::{AuthenticationError, End, foreign},
     large_messages::{LARGE_REQUEST_BYTES, SLOW_RESPONSE, timed},
     logins::Logins,
+    redirects::Redirects,
 };
 use super::{
     clock::Clock,
@@ -169,6 +171,7 @@ struct Connection {
     first: Option<Bytes>,
     /// Set once a broker has sent a heartbeat or a Fetch.
     broker: Option<BrokerLink>,
+    redirects: Redirects,
     is_within_host: bool,
 }
 
@@ -203,6 +206,7 @@ impl Connection {
             received: BytesMut::new(),
             first: None,
             broker: None,
+            redirects: Redirects::default(),
             is_within_host,
         })
     }
@@ -284,6 +288,7 @@ impl Connection {
             }
         };
         let Answer { response, permit } = answer;
+        self.redirects.follow(&response, begun)?;
         let throttle = throttle_of(&response);
         let may_be_large =
             is_large || begun.elapsed() > SLOW_RESPONSE && Lane::of_request(key) == Lane::Admin;
