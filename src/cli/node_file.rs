@@ -19,14 +19,16 @@ use rustix::process::{Pid, geteuid};
 
 use super::quickstart;
 
-pub const DEFAULT_FILE: &str = "config/controller.properties";
-pub const PACKAGE_FILE: &str = "/etc/kraftd/controller.properties";
+const DEFAULT_FILE: &str = "config/controller.properties";
+const PACKAGE_FILE: &str = "/etc/kraftd/controller.properties";
 
 /// The configuration file of a node, and the overrides of its properties.
 #[derive(Debug, PartialEq, Eq)]
 pub struct NodeFile {
     pub path: PathBuf,
     pub overrides: Vec<String>,
+    /// Whether nothing but its place speaks for this file, so that its node may never have been set up.
+    pub is_guess: bool,
     /// The server that runs from the file, as far as it is known.
     process: Option<Owned>,
 }
@@ -86,6 +88,7 @@ impl NodeFile {
         NodeFile {
             path: path.to_owned(),
             overrides: Vec::new(),
+            is_guess: false,
             process: None,
         }
     }
@@ -169,6 +172,7 @@ fn find() -> Outcome<NodeFile> {
             process: Some(Owned::of(&server)?),
             path: server.file,
             overrides: server.overrides,
+            is_guess: false,
         })
     });
     let running = Vec::from_iter(running);
@@ -194,7 +198,10 @@ fn find() -> Outcome<NodeFile> {
 fn of_stopped_node(places: &[&Path], foreign: Option<Owned>) -> Outcome<NodeFile> {
     const USE_SUDO: &str = "Run the command with sudo";
     if let Some(path) = places.iter().find(|it| it.is_file()) {
-        return Ok(NodeFile::at(path));
+        return Ok(NodeFile {
+            is_guess: *path != Path::new(IMAGE_FILE),
+            ..NodeFile::at(path)
+        });
     }
     let is_denied = |path: &&&Path| {
         path.try_exists()
@@ -297,7 +304,10 @@ mod tests {
         assert_eq!(choose(vec![run()], &sample), Ok(run()));
         assert_eq!(
             of_stopped_node(&[&missing, &sample, &one], None),
-            Ok(node(&sample, &[]))
+            Ok(NodeFile {
+                is_guess: true,
+                ..node(&sample, &[])
+            })
         );
         let said = |foreign| {
             of_stopped_node(&[&missing], foreign)

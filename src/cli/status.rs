@@ -26,7 +26,7 @@ use terminal_size::{Width, terminal_size_of};
 
 use super::{
     duration,
-    node_file::{DEFAULT_FILE, HOW_TO_NAME, PACKAGE_FILE},
+    node_file::HOW_TO_NAME,
     progress::Bar,
     target::{self, Cluster},
 };
@@ -175,16 +175,7 @@ fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
         report = report.with_metadata_error(error);
     }
     let report = report.for_this_shell(&cluster.options);
-    let is_sample = |file: &PathBuf| {
-        [DEFAULT_FILE, PACKAGE_FILE]
-            .iter()
-            .any(|it| file == Path::new(it))
-    };
-    let found = cluster
-        .node
-        .map(|(file, _)| file)
-        .filter(|_| arguments.target.config.is_none());
-    if let Some(sample) = found.filter(is_sample)
+    if let Some((sample, _)) = cluster.node.filter(|_| cluster.is_guess)
         && report.cluster_id.is_none()
         && report.usable == 0
         && !arguments.json

@@ -65,6 +65,8 @@ pub struct Cluster {
     pub target: Target,
     /// The file that names it, and the node of that file.
     pub node: Option<(PathBuf, Identity)>,
+    /// See [`node_file::NodeFile::is_guess`].
+    pub is_guess: bool,
     /// What another command needs besides that file or the addresses.
     pub options: Vec<String>,
 }
@@ -148,6 +150,7 @@ impl Arguments {
             return Ok(Cluster {
                 target,
                 node: None,
+                is_guess: false,
                 options: options.into_iter().collect(),
             });
         }
@@ -173,6 +176,7 @@ impl Arguments {
             options: overrides.map(|it| format!("--override={it}")).collect(),
             target: Target::of(&identity, Connector::of(&identity, timeout)),
             node: Some((file.path, identity)),
+            is_guess: file.is_guess,
         })
     }
 }
