@@ -6,6 +6,7 @@ use kraftd_base::words::shell_word;
 use kraftd_node::{
     config::Identity,
     console::log_line,
+    files,
     log::{bootstrap, directory, lost_majority::Survivor},
     server::announce_start,
 };
@@ -81,7 +82,8 @@ impl CombinedNode<'_> {
     fn report_damaged_copy(&self) {
         let dir = &self.role_files.broker.metadata_log_dir;
         let copy = dir.join(directory::NAME);
-        if copy.is_dir() && !Survivor::read(dir).is_ok_and(|it| it.loss.is_none()) {
+        if !files::list(&copy).is_empty() && !Survivor::read(dir).is_ok_and(|it| it.loss.is_none())
+        {
             warn!(
                 "The broker's copy of the metadata log may be damaged. If its error names a file in {}, \
                  and the controllers have all your topics, move that folder away. At its next start, \
