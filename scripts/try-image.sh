@@ -106,11 +106,19 @@ leads() {
 }
 leads $data -e KAFKA_INTER_BROKER_LISTENER_NAME=PLAINTEXT
 prints "mounted no volume" docker logs "$prefix-1" || fail "there is no warning"
+docker start "$prefix-1" >/dev/null
+reports 1 "1 of 1"
+[ "$(docker logs "$prefix-1" 2>&1 | grep -c "mounted no volume")" = 2 ] || fail "the second start does not warn"
 alone -v "$prefix-above:/var/lib/kafka"
-ends 1 1 "Set KAFKA_LOG_DIRS=/var/lib/kafka/metadata"
+ends 1 1 "Move the mount to $data"
 leads /var/lib/kafka/metadata -v "$prefix-above:/var/lib/kafka" -e KAFKA_LOG_DIRS=/var/lib/kafka/metadata
 alone -v "$prefix-beside:$data" -e KAFKA_LOG_DIRS=/tmp/kraft-combined-logs
 ends 1 1 "Set KAFKA_LOG_DIRS=$data"
+alone -v "$prefix-beside:$data" -e KAFKA_LOG_DIRS=/tmp/kraft-combined-logs --read-only --tmpfs /tmp
+ends 1 1 "Set KAFKA_LOG_DIRS=$data"
+leads $data/meta -v "$prefix-two:$data" -e KAFKA_LOG_DIRS=$data/logs -e KAFKA_METADATA_LOG_DIR=$data/meta
+alone -v "$prefix-two:$data" -e KAFKA_LOG_DIRS=$data/logs
+ends 1 1 "Set KAFKA_LOG_DIRS=$data/meta"
 leads /tmp/other -e KAFKA_LOG_DIR=/tmp/other -e KRAFTD_RELEASE_VERSION=3.9
 prints "Formatting .* 3.9-IV0" docker logs "$prefix-1" || fail "the release is not 3.9"
 leads $data -v "$prefix-moved:$data"

@@ -15,7 +15,7 @@ use kraftd::{
     console::{self, complain},
     failure::{Outcome, fail},
     log::meta_properties,
-    mounts::{Mounts, Place},
+    mounts::{Mounts, Place, has_log},
     server::signals::Startup,
     status::Reporter,
 };
@@ -57,9 +57,7 @@ fn start() -> Outcome {
     let _startup = Startup::begin()?;
     let node = Identity::load_available(IMAGE_FILE.as_ref(), &[])?;
     let stored = meta_properties::read(&node.metadata_log_dir)?;
-    if stored.is_none() {
-        check_mounts(&node)?;
-    }
+    check_mounts(&node, stored.is_some())?;
     let options = format_options(
         variable,
         stored.map(|it| it.cluster_id),
@@ -75,47 +73,52 @@ fn start() -> Outcome {
     fail!("cannot start the server: {error}")
 }
 
-/// Fails if a format would lose data, now or with the next container.
-fn check_mounts(node: &Identity) -> Outcome {
+/// Fails if the node would leave its log behind, or format a directory that the next container lacks.
+fn check_mounts(node: &Identity, is_formatted: bool) -> Outcome {
     let mounts =
         Mounts::of_process().map_err(|error| format!("cannot list the mounts: {error}"))?;
-    let (dir, own) = (&node.metadata_log_dir, node.all_dirs());
+    let dir = &node.metadata_log_dir;
     let (shown, key) = match node.values.is_set("metadata.log.dir") {
         true => (dir.display(), "KAFKA_METADATA_LOG_DIR"),
         false => (dir.display(), "KAFKA_LOG_DIRS"),
     };
-    if let Some(other) = mounts
-        .directories_of(node.node_id)
-        .iter()
-        .find(|it| !own.contains(it))
+    if !has_log(dir)
+        && let Some(other) = mounts.logs_of(node.node_id).first()
     {
         let other = other.display();
         return fail!(
-            "{shown} is not formatted, but {other} has the data of this node. Set {key}={other}. To start without that \
-             data, remove its mount."
+            "{shown} has no metadata log, but {other} has that of this node. Set {key}={other}. To start without that \
+             log, take it out of the container's mounts."
         );
     }
     let existing = dir.ancestors().find_map(|it| fs::canonicalize(it).ok());
     match mounts.place_of(existing.as_ref().unwrap_or(dir), IMAGE_VOLUME.as_ref()) {
-        Place::Mounted => {}
-        Place::Temporary => complain!(
-            "warning: you have mounted no volume for {shown}, so a new container may start without the metadata"
+        Place::Mounted => Ok(()),
+        Place::Misses(mount) if !is_formatted => fail!(
+            "{shown} is not in your mount at {}, so the next container would start without the metadata. Nothing was \
+             formatted. {}.",
+            mount.display(),
+            way_into(mount, dir, key)
         ),
-        Place::Misses(mount) => {
-            // The image's own volume hides a mount only at that place.
-            let inside = match mount.starts_with(IMAGE_VOLUME) {
-                true => mount.to_owned(),
-                false => mount.join("metadata"),
-            };
-            return fail!(
-                "{shown} is not in your mount at {}, so the next container would start without the metadata. Nothing was \
-                 formatted. Set {key}={}, or move the mount to {shown}.",
-                mount.display(),
-                inside.display()
+        Place::Temporary | Place::Misses(_) => {
+            complain!(
+                "warning: you have mounted no volume for {shown}, so a new container may start without the metadata. To \
+                 keep it, stop this container, copy that directory into a volume, and mount the volume there"
             );
+            Ok(())
         }
     }
-    Ok(())
+}
+
+/// Says how `dir` gets into this mount. A mount above the image's volume must move, because that volume may hide a log.
+fn way_into(mount: &Path, dir: &Path, key: &str) -> String {
+    if mount.starts_with(IMAGE_VOLUME) {
+        format!("Set {key}={}", mount.display())
+    } else if dir.starts_with(IMAGE_VOLUME) {
+        format!("Move the mount to {IMAGE_VOLUME}")
+    } else {
+        format!("Move the mount to {IMAGE_VOLUME}, and set {key} to that path")
+    }
 }
 
 /// Returns the options of `storage format`. `stored_id` is the cluster id of a directory that is formatted already.
@@ -202,6 +205,18 @@ mod tests {
         for variables in [&[][..], &[(FIRST_VOTERS, "yes")]] {
             assert!(options(variables, None, false).contains(FIRST_VOTERS));
         }
+    }
+
+    #[test]
+    fn no_remedy_leads_to_a_directory_beside_the_images_volume() {
+        let way = |mount: &str, dir: &str| way_into(mount.as_ref(), dir.as_ref(), "KEY");
+        assert_eq!(way(IMAGE_VOLUME, "/tmp/a"), "Set KEY=/var/lib/kafka/data");
+        let moves = "Move the mount to /var/lib/kafka/data";
+        assert_eq!(way("/var/lib/kafka", "/var/lib/kafka/data/a"), moves);
+        assert_eq!(
+            way("/var/lib", "/tmp/a"),
+            format!("{moves}, and set KEY to that path")
+        );
     }
 
     #[test]

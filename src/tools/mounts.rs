@@ -6,7 +6,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use kraftd_node::{files, log::meta_properties};
+use kraftd_node::{
+    files,
+    log::{directory, meta_properties},
+};
 use kraftd_protocol::NodeId;
 
 /// How many folders below a mount a node's directory is looked for.
@@ -19,14 +22,14 @@ pub struct Mounts(Vec<Mount>);
 
 struct Mount {
     point: PathBuf,
-    /// Whether the engine has made it for this container, because the image declares a volume there.
-    is_anonymous: bool,
+    /// Whether it ends with the container or its pod.
+    is_temporary: bool,
 }
 
 /// Where a directory is.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Place<'a> {
-    /// In a mount that the user has given.
+    /// In a mount that outlasts the container.
     Mounted,
     /// In the container, which has no mount for data.
     Temporary,
@@ -47,7 +50,9 @@ impl Mounts {
             let (source, point) = (fields.next()?, fields.next()?);
             Some(Mount {
                 point: point.replace(r"\040", " ").into(),
-                is_anonymous: is_anonymous(source),
+                is_temporary: is_anonymous(source)
+                    || source.contains("/kubernetes.io~empty-dir/")
+                    || line.contains(" - tmpfs "),
             })
         });
         let may_hold_data = |it: &Mount| {
@@ -60,17 +65,17 @@ impl Mounts {
     pub fn place_of(&self, dir: &Path, usual: &Path) -> Place<'_> {
         let above = self.0.iter().filter(|it| dir.starts_with(&it.point));
         let nearest = above.max_by_key(|it| it.point.components().count());
-        if nearest.is_some_and(|it| !it.is_anonymous) {
+        if nearest.is_some_and(|it| !it.is_temporary) {
             return Place::Mounted;
         }
-        let given = self.0.iter().filter(|it| !it.is_anonymous);
+        let given = self.0.iter().filter(|it| !it.is_temporary);
         let mut points = given.map(|it| it.point.as_path());
         let meant = points.rfind(|it| usual.starts_with(it) || it.starts_with(usual));
         meant.map_or(Place::Temporary, Place::Misses)
     }
 
-    /// Returns the directories in these mounts that are formatted for this node.
-    pub fn directories_of(&self, id: NodeId) -> Vec<PathBuf> {
+    /// Returns the directories in these mounts that have a metadata log of this node.
+    pub fn logs_of(&self, id: NodeId) -> Vec<PathBuf> {
         let mut dirs = Vec::from_iter(self.0.iter().map(|it| it.point.clone()));
         let mut level = dirs.clone();
         for _ in 0..SEARCH_DEPTH {
@@ -78,6 +83,7 @@ impl Mounts {
             level.retain(|it| it.is_dir());
             dirs.extend_from_slice(&level);
         }
+        dirs.retain(|it| has_log(it));
         dirs.retain(
             |it| matches!(meta_properties::read(it), Ok(Some(found)) if found.node_id == id),
         );
@@ -85,8 +91,12 @@ impl Mounts {
     }
 }
 
-/// Docker, Podman, containerd and CRI-O name an anonymous volume with 64 hexadecimal digits. `source` is its folder on
-/// the host.
+pub fn has_log(dir: &Path) -> bool {
+    dir.join(directory::NAME).is_dir()
+}
+
+/// An engine makes an anonymous volume where the image declares one. Docker, Podman, containerd and CRI-O name it with
+/// 64 hexadecimal digits. `source` is its folder on the host.
 fn is_anonymous(source: &str) -> bool {
     let mut names = source.trim_end_matches("/_data").rsplit('/');
     let is_random = |name: &str| name.len() == 64 && name.bytes().all(|it| it.is_ascii_hexdigit());
@@ -110,7 +120,8 @@ mod tests {
         ];
         let line = |(source, point): &(&str, &str)| {
             let source = source.replace("ID", &"0f".repeat(32));
-            format!("7 6 8:1 {source} {point} rw,relatime master:1 - ext4 /dev/sda1 rw\n")
+            let kind = if source == "tmpfs" { "tmpfs" } else { "ext4" };
+            format!("7 6 8:1 {source} {point} rw,relatime master:1 - {kind} /dev/sda1 rw\n")
         };
         Mounts::parse(&String::from_iter(
             always.iter().chain(sources_and_points).map(line),
@@ -123,9 +134,11 @@ mod tests {
             "/var/lib/docker/volumes/ID/_data",
             "/var/lib/containerd/io.containerd.grpc.v1.cri/containers/ID/volumes/ID",
             "/containers/storage/overlay-containers/ID/userdata/mounts/ID",
+            "/var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/data",
+            "tmpfs",
         ];
         let named = "/var/lib/docker/volumes/controller-1/_data";
-        for anonymous in of_engines.map(|source| (source, USUAL)) {
+        for temporary in of_engines.map(|source| (source, USUAL)) {
             let check = |given: &[(&str, &str)], dir: &str, expected: Place| {
                 let mounts = mounts(given);
                 assert_eq!(
@@ -135,35 +148,37 @@ mod tests {
                 );
             };
             let misses = |point| Place::Misses(Path::new(point));
-            check(&[anonymous], USUAL, Place::Temporary);
+            check(&[temporary], USUAL, Place::Temporary);
             check(
-                &[anonymous, (named, "/logs")],
+                &[temporary, (named, "/logs")],
                 "/tmp/kraft",
                 Place::Temporary,
             );
             check(&[(named, USUAL)], USUAL, Place::Mounted);
             check(&[("/", USUAL)], "/var/lib/kafka/data/one", Place::Mounted);
             check(
-                &[anonymous, (named, r"/my\040data")],
+                &[temporary, (named, r"/my\040data")],
                 "/my data/one",
                 Place::Mounted,
             );
             check(&[(named, USUAL)], "/tmp/kraft", misses(USUAL));
             check(&[(named, USUAL)], "/var/lib/kafka/data2", misses(USUAL));
+            let scratch = (temporary.0, "/tmp");
+            check(&[(named, USUAL), scratch], "/tmp/kraft", misses(USUAL));
 
-            let above = [("/", "/var/lib/kafka"), anonymous];
+            let above = [("/", "/var/lib/kafka"), temporary];
             check(&above, USUAL, misses("/var/lib/kafka"));
             check(&above, "/var/lib/kafka/data/one", misses("/var/lib/kafka"));
             check(&above, "/var/lib/kafka/metadata", Place::Mounted);
-            let below = [anonymous, (named, "/var/lib/kafka/data/one")];
+            let below = [temporary, (named, "/var/lib/kafka/data/one")];
             check(&below, USUAL, misses("/var/lib/kafka/data/one"));
         }
     }
 
     #[test]
-    fn only_the_directories_of_this_node_are_found() {
+    fn only_the_logs_of_this_node_are_found() {
         let mount = tempfile::tempdir().expect("a folder");
-        for (name, id) in [("kafka/one", 1), ("kafka/two", 2)] {
+        for (name, id) in [("kafka/empty", 1), ("kafka/one", 1), ("kafka/two", 2)] {
             let dir = mount.path().join(name);
             fs::create_dir_all(&dir).expect("a folder");
             let properties = MetaProperties {
@@ -173,14 +188,14 @@ mod tests {
             };
             meta_properties::write(&dir, &properties).expect("writes");
         }
+        for name in ["kafka/one", "kafka/two"] {
+            fs::create_dir(mount.path().join(name).join(directory::NAME)).expect("a log");
+        }
         let point = mount.path().to_owned();
         let mounts = Mounts(vec![Mount {
             point,
-            is_anonymous: false,
+            is_temporary: false,
         }]);
-        assert_eq!(
-            mounts.directories_of(NodeId(1)),
-            [mount.path().join("kafka/one")]
-        );
+        assert_eq!(mounts.logs_of(NodeId(1)), [mount.path().join("kafka/one")]);
     }
 }
