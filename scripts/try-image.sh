@@ -117,13 +117,13 @@ ends 1 1 "Set KAFKA_LOG_DIRS=$data"
 alone -v "$prefix-beside:$data" -e KAFKA_LOG_DIRS=/tmp/kraft-combined-logs --read-only --tmpfs /tmp
 ends 1 1 "Set KAFKA_LOG_DIRS=$data"
 leads $data/meta -v "$prefix-two:$data" -e KAFKA_LOG_DIRS=$data/logs -e KAFKA_METADATA_LOG_DIR=$data/meta
-alone -v "$prefix-two:$data" -e KAFKA_LOG_DIRS=$data/logs
-ends 1 1 "Set KAFKA_LOG_DIRS=$data/meta"
+alone -v "$prefix-two:$data"
+ends 1 1 "set KAFKA_LOG_DIRS=$data/meta"
 leads /tmp/other -e KAFKA_LOG_DIR=/tmp/other -e KRAFTD_RELEASE_VERSION=3.9
 prints "Formatting .* 3.9-IV0" docker logs "$prefix-1" || fail "the release is not 3.9"
 leads $data -v "$prefix-moved:$data"
 alone -v "$prefix-moved:/data"
-ends 1 1 "Set KAFKA_LOG_DIRS=/data"
+ends 1 1 "set KAFKA_LOG_DIRS=/data"
 leads /tmp/kafka-logs -v "$prefix-moved:/tmp/kafka-logs"
 prints "already formatted" docker logs "$prefix-1" || fail "the mounted log is not used"
 alone -v "$prefix-moved:$data" -e CLUSTER_ID=4L6g3nShT-eMCtK--X86sw

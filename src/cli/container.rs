@@ -15,7 +15,7 @@ use kraftd::{
     console::{self, complain},
     failure::{Outcome, fail},
     log::meta_properties,
-    mounts::{Mounts, Place, has_log},
+    mounts::{Mounts, Place},
     server::signals::Startup,
     status::Reporter,
 };
@@ -73,7 +73,7 @@ fn start() -> Outcome {
     fail!("cannot start the server: {error}")
 }
 
-/// Fails if the node would leave its log behind, or format a directory that the next container lacks.
+/// Fails if a format would leave a log behind, or if the directory misses the volume that is meant for it.
 fn check_mounts(node: &Identity, is_formatted: bool) -> Outcome {
     let mounts =
         Mounts::of_process().map_err(|error| format!("cannot list the mounts: {error}"))?;
@@ -82,28 +82,28 @@ fn check_mounts(node: &Identity, is_formatted: bool) -> Outcome {
         true => (dir.display(), "KAFKA_METADATA_LOG_DIR"),
         false => (dir.display(), "KAFKA_LOG_DIRS"),
     };
-    if !has_log(dir)
-        && let Some(other) = mounts.logs_of(node.node_id).first()
-    {
+    if !is_formatted && let Some(other) = mounts.logs_of(node.node_id).first() {
         let other = other.display();
         return fail!(
-            "{shown} has no metadata log, but {other} has that of this node. Set {key}={other}. To start without that \
-             log, take it out of the container's mounts."
+            "{shown} is not formatted, but {other} has the metadata log of this node. If you have put that log aside on \
+             purpose, rename its meta.properties. Otherwise set {key}={other}."
         );
     }
     let existing = dir.ancestors().find_map(|it| fs::canonicalize(it).ok());
     match mounts.place_of(existing.as_ref().unwrap_or(dir), IMAGE_VOLUME.as_ref()) {
         Place::Mounted => Ok(()),
-        Place::Misses(mount) if !is_formatted => fail!(
-            "{shown} is not in your mount at {}, so the next container would start without the metadata. Nothing was \
-             formatted. {}.",
+        Place::Misses(mount) => fail!(
+            "{shown} is not in your mount at {}, so the next container would start without the metadata. {}. If this \
+             node has run before, first copy its directory into your volume. It is in this container, or in the \
+             anonymous volume of an earlier one.",
             mount.display(),
             way_into(mount, dir, key)
         ),
-        Place::Temporary | Place::Misses(_) => {
+        Place::Temporary => {
             complain!(
                 "warning: you have mounted no volume for {shown}, so a new container may start without the metadata. To \
-                 keep it, stop this container, copy that directory into a volume, and mount the volume there"
+                 keep it, first save a backup (`kraftd backup`) outside this container. Then stop the container, copy that \
+                 directory into a volume, and mount the volume there"
             );
             Ok(())
         }

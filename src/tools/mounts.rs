@@ -83,16 +83,12 @@ impl Mounts {
             level.retain(|it| it.is_dir());
             dirs.extend_from_slice(&level);
         }
-        dirs.retain(|it| has_log(it));
+        dirs.retain(|it| it.join(directory::NAME).is_dir());
         dirs.retain(
             |it| matches!(meta_properties::read(it), Ok(Some(found)) if found.node_id == id),
         );
         dirs
     }
-}
-
-pub fn has_log(dir: &Path) -> bool {
-    dir.join(directory::NAME).is_dir()
 }
 
 /// An engine makes an anonymous volume where the image declares one. Docker, Podman, containerd and CRI-O name it with
