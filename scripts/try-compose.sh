@@ -25,7 +25,8 @@ up() {
 tool() {
     class=$1
     shift
-    compose exec -T broker-4 /opt/kafka/bin/kafka-run-class.sh "org.apache.kafka.tools.$class" --bootstrap-server broker-4:19092 "$@"
+    compose exec -T broker-4 timeout $patience /opt/kafka/bin/kafka-run-class.sh "org.apache.kafka.tools.$class" \
+        --bootstrap-server broker-4:19092 "$@"
 }
 
 # writes TOPIC: creates a topic, which needs the controllers, and writes 100 messages to it.
@@ -58,7 +59,7 @@ eventually "kraftd runs the controllers" runs kraftd
 writes under-kraftd
 echo KRAFTD=off >"$folder/.env"
 up "$prefix"
-eventually "Java runs the controllers" runs Java
+eventually "Java runs the controllers" runs java
 writes back-under-java
 reads under-java under-kraftd back-under-java
 
