@@ -87,8 +87,9 @@ pub(super) enum Handler {
     Raft,
     /// Changes the metadata. Only the active controller does this. It responds when the change is committed.
     Write(Write),
-    /// Reads the last stable state, and what this node knows of the quorum. Any node responds.
-    Read(Read),
+    /// Reads the last stable state, and what this node knows of the quorum. Any node responds. A large read
+    /// runs on another thread.
+    Read(Read, IsLarge),
     /// Handles the request that is inside this one.
     Envelope,
     /// Refuses every request with UNKNOWN_SERVER_ERROR. Java's controllers advertise the API, but only brokers serve
@@ -100,6 +101,7 @@ pub(super) enum Handler {
 /// each API. An error means that the whole request is refused.
 pub(super) type Write = fn(&State, &mut Cx, &Request) -> Result<Outcome<Response>, ApiError>;
 pub(super) type Read = fn(&View, &Request) -> Response;
+type IsLarge = fn(&State, &Request) -> bool;
 
 /// The limit for the time that a request waits in a queue.
 #[derive(Clone, Copy, Debug)]
@@ -120,25 +122,33 @@ fn mismatch(request: &Request) -> ! {
     )
 }
 
+/// The body of a request that is known to be of this API.
+macro_rules! body_of {
+    ($Api:ident, $request:ident) => {
+        match $request {
+            Request::$Api(body) => body,
+            _ => mismatch($request),
+        }
+    };
+}
+
 macro_rules! write {
     ($Api:ident, $handle:path) => {
         Handler::Write(|state, cx, request| {
-            let Request::$Api(body) = request else {
-                mismatch(request)
-            };
-            $handle(state, cx, body).map(|outcome| outcome.map(Response::from))
+            $handle(state, cx, body_of!($Api, request)).map(|outcome| outcome.map(Response::from))
         })
     };
 }
 
 macro_rules! read {
     ($Api:ident, $handle:path) => {
-        Handler::Read(|view, request| {
-            let Request::$Api(body) = request else {
-                mismatch(request)
-            };
-            $handle(view, body).into()
-        })
+        read!($Api, $handle, |_, _| false)
+    };
+    ($Api:ident, $handle:path, $is_large:expr) => {
+        Handler::Read(
+            |view, request| $handle(view, body_of!($Api, request)).into(),
+            |state, request| $is_large(state, body_of!($Api, request)),
+        )
     };
 }
 
@@ -152,9 +162,7 @@ macro_rules! timeout_of {
 macro_rules! of_body {
     ($Api:ident, |$body:ident| $value:expr) => {
         |request| {
-            let Request::$Api($body) = request else {
-                mismatch(request)
-            };
+            let $body = body_of!($Api, request);
             $value
         }
     };
@@ -180,12 +188,7 @@ macro_rules! error_in {
 /// An error response that a function builds from the request.
 macro_rules! error_from {
     ($Api:ident, $build:path) => {
-        |request, failure| {
-            let Request::$Api(body) = request else {
-                mismatch(request)
-            };
-            Response::$Api($build(body, failure))
-        }
+        |request, failure| Response::$Api($build(body_of!($Api, request), failure))
     };
 }
 
@@ -250,7 +253,7 @@ apis! {
         USUAL.items(MAX_ITEMS, of_body!(DeleteTopics, |it| it.topics.len() + it.topic_names.len()));
     DESCRIBE_ACLS 1..=3, DIRECT, Lane::Admin, Timeout::None,
         RequiredPermission::Acls(Operation::DESCRIBE, "No Authorizer is configured on the broker"),
-        read!(DescribeAcls, reads::describe_acls),
+        read!(DescribeAcls, reads::describe_acls, reads::has_many_acls),
         error_in!(describe_acls::DescribeAclsResponse, message), USUAL;
     CREATE_ACLS 1..=3, FORWARDABLE, Lane::Admin, Timeout::None,
         RequiredPermission::Acls(Operation::ALTER, NO_AUTHORIZER),
@@ -263,7 +266,7 @@ apis! {
         error_from!(DeleteAcls, error_response::delete_acls),
         USUAL.items(MAX_ITEMS, of_body!(DeleteAcls, |it| it.filters.len()));
     DESCRIBE_CONFIGS 1..=4, DIRECT, Lane::Admin, Timeout::None, DESCRIBE_CONFIGS,
-        read!(DescribeConfigs, reads::describe_configs),
+        read!(DescribeConfigs, reads::describe_configs, reads::has_many_resources),
         error_from!(DescribeConfigs, error_response::describe_configs),
         USUAL.items(MAX_ITEMS, of_body!(DescribeConfigs, |it| it.resources.len()));
     ALTER_CONFIGS 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, ALTER_CONFIGS,
@@ -307,7 +310,7 @@ apis! {
         error_from!(AlterPartitionReassignments, error_response::alter_partition_reassignments),
         USUAL.items(MAX_ITEMS, of_body!(AlterPartitionReassignments, |it| sum(&it.topics, |it| it.partitions.len())));
     LIST_PARTITION_REASSIGNMENTS 0..=0, FORWARDABLE, Lane::Admin, Timeout::None, DESCRIBE,
-        read!(ListPartitionReassignments, reads::list_partition_reassignments),
+        read!(ListPartitionReassignments, reads::list_partition_reassignments, reads::has_many_reassignments),
         error_from!(ListPartitionReassignments, error_response::list_partition_reassignments), WHOLE_CLUSTER;
     ALTER_CLIENT_QUOTAS 0..=1, FORWARDABLE, Lane::Admin, Timeout::None,
         RequiredPermission::Cluster(Operation::ALTER_CONFIGS),

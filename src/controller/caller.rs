@@ -39,11 +39,15 @@ pub(super) struct ReplyTo {
 
 impl ReplyTo {
     pub(super) fn answer(self, response: Response) -> Effect {
-        let response = match self.forwarding {
+        self.reply(self.wrap(response))
+    }
+
+    /// Puts a response into an envelope, if the request came in one.
+    pub(super) fn wrap(self, response: Response) -> Response {
+        match self.forwarding {
             None => response,
             Some(forwarding) => forwarding.wrap(&response).into(),
-        };
-        self.reply(response)
+        }
     }
 
     fn reply(self, response: Response) -> Effect {

@@ -5,13 +5,13 @@ use kraftd_metadata::{ApiError, State, brokers::detection};
 use kraftd_protocol::{ErrorCode, api::Request};
 
 use super::{
-    Controller,
+    Controller, Effect,
     apis::{self, Api, Handler, Timeout},
     caller::{Caller, ReplyTo},
     decisions::log_voter_change,
     envelope::{self, Forwarded},
     gate, limits,
-    reads::View,
+    reads::{ReadJob, View},
 };
 
 impl Controller {
@@ -70,8 +70,22 @@ impl Controller {
                     self.describe_brokers(now, reply_to.token);
                 }
             }
-            Handler::Read(read) => {
-                // Readers must not see changes that could still be lost or aborted.
+            // Readers must not see changes that could still be lost or aborted.
+            Handler::Read(read, is_large) if is_large(self.stable_state(), &request) => {
+                let job = ReadJob {
+                    read,
+                    request,
+                    caller: caller.clone(),
+                    reply_to,
+                    state: self.stable_state().clone(),
+                    rules: self.rules.clone(),
+                    options: self.options.clone(),
+                    features_epoch: self.replayed.features_epoch(),
+                    leader: self.leader,
+                };
+                self.effects.push_back(Effect::Read(Box::new(job)));
+            }
+            Handler::Read(read, _) => {
                 let view = View {
                     state: self.stable_state(),
                     features_epoch: self.replayed.features_epoch(),

@@ -8,7 +8,7 @@ use kraftd_protocol::{
 };
 use kraftd_raft as raft;
 
-use super::{replayed::LoadedSnapshot, snapshots::SnapshotBatches};
+use super::{reads::ReadJob, replayed::LoadedSnapshot, snapshots::SnapshotBatches};
 
 /// Identifies a sent request, so that its response can be assigned to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -41,6 +41,8 @@ pub enum Effect {
     /// Plans a drain or a rebalance. Asynchronous, on another thread. The caller reports the result with
     /// [`Controller::on_planned`](super::Controller::on_planned).
     Plan(Box<PlanJob>),
+    /// Answers a large read. Asynchronous, on another thread. The caller sends the response, and reports nothing.
+    Read(Box<ReadJob>),
     /// The controller has paused a large operation. The caller passes on the waiting inputs of the quorum and of
     /// brokers, and then calls [`Controller::on_resume`](super::Controller::on_resume).
     Resume,

@@ -68,7 +68,8 @@ pub use measurements::{
 };
 pub use periodic::PeriodicOptions;
 use rand_chacha::{ChaCha8Rng, rand_core::SeedableRng};
-pub use replayed::{LoadedSnapshot, replay, replay_with};
+pub use reads::ReadJob;
+pub use replayed::{LoadedSnapshot, metadata_records, replay, replay_with};
 pub use snapshots::{SnapshotBatches, SnapshotError, SnapshotLoader, SnapshotOptions};
 
 use self::{

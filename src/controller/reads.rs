@@ -1,15 +1,16 @@
 //! Requests that every node answers from its own knowledge, whether it is active or not. As
-//! in Kafka, they read the last stable state.
+//! in Kafka, they read the last stable state. A large read works on a clone of it, so that commits need not wait.
 
 use kraftd_metadata::{
     State,
-    access::{self, Access},
+    access::{self, Access, Rules},
     configs::{self, describe_configs},
     describe_cluster,
     partitions::reassignments,
 };
 use kraftd_protocol::{
     ErrorCode, NodeId, Offset,
+    api::{Request, Response},
     messages::{
         describe_acls::{DescribeAclsRequest, DescribeAclsResponse},
         describe_cluster::{DescribeClusterRequest, DescribeClusterResponse},
@@ -23,12 +24,58 @@ use kraftd_protocol::{
         sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse},
     },
 };
+use kraftd_raft::Token;
 use kraftd_security::Operation;
 
 use super::{
     Options,
+    apis::Read,
+    caller::{Caller, ReplyTo},
     error_response::{self, Failure},
+    limits::sum,
 };
+
+/// A read is large if it examines more ACLs or partitions than this, ...
+const FEW_ITEMS: usize = 1_000;
+/// ... or the settings of more resources. Both take about a millisecond.
+const FEW_RESOURCES: usize = 16;
+
+/// A large read, with a copy of all that it needs.
+#[derive(Debug)]
+pub struct ReadJob {
+    pub(super) read: Read,
+    pub(super) request: Request,
+    pub(super) caller: Caller,
+    pub(super) reply_to: ReplyTo,
+    pub(super) state: State,
+    pub(super) rules: Rules,
+    pub(super) options: Options,
+    pub(super) features_epoch: Offset,
+    pub(super) leader: Option<NodeId>,
+}
+
+impl ReadJob {
+    /// Identifies the request.
+    pub fn token(&self) -> Token {
+        self.reply_to.token
+    }
+
+    /// Returns the response. Takes half a second for a million ACLs.
+    pub fn run(self) -> Response {
+        let view = View {
+            state: &self.state,
+            features_epoch: self.features_epoch,
+            options: &self.options,
+            leader: self.leader,
+            api_version: self.reply_to.api_version,
+            listener_name: &self.caller.listener_name,
+            access: self
+                .rules
+                .access(self.request.api_key(), &self.caller.sender),
+        };
+        self.reply_to.wrap((self.read)(&view, &self.request))
+    }
+}
 
 /// The data that a read request can use.
 pub(super) struct View<'a> {
@@ -68,6 +115,10 @@ pub(super) fn describe_acls(view: &View, request: &DescribeAclsRequest) -> Descr
     access::describe_acls::describe_acls(view.state, request)
 }
 
+pub(super) fn has_many_acls(state: &State, request: &DescribeAclsRequest) -> bool {
+    access::describe_acls::examines_more_than(FEW_ITEMS, state, request)
+}
+
 /// DescribeConfigs (32). The resources that the sender may not see come last.
 pub(super) fn describe_configs(
     view: &View,
@@ -104,12 +155,27 @@ pub(super) fn describe_configs(
     }
 }
 
+pub(super) fn has_many_resources(_: &State, request: &DescribeConfigsRequest) -> bool {
+    request.resources.len() > FEW_RESOURCES
+}
+
 /// ListPartitionReassignments (46).
 pub(super) fn list_partition_reassignments(
     view: &View,
     request: &ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
     reassignments::list_partition_reassignments(view.state, request)
+}
+
+pub(super) fn has_many_reassignments(
+    state: &State,
+    request: &ListPartitionReassignmentsRequest,
+) -> bool {
+    let reassigning = state.topics.counts().reassigning;
+    match &request.topics {
+        Some(topics) if reassigning > 0 => sum(topics, |it| it.partition_indexes.len()) > FEW_ITEMS,
+        _ => reassigning > FEW_ITEMS as u64,
+    }
 }
 
 /// DescribeCluster (60): the registered controllers, with their endpoints of the listener on

@@ -13,7 +13,7 @@ use kraftd_metadata::{
 };
 use kraftd_protocol::{
     BrokerEpoch, Epoch, Offset, OffsetAndEpoch, control_records::ControlRecord,
-    record_batch::RecordBatch,
+    record_batch::RecordBatch, records::MetadataRecord,
 };
 
 use super::journal::Journal;
@@ -253,15 +253,8 @@ pub fn replay_with(
     batch: &RecordBatch,
     hook: &mut impl ReplayHook,
 ) -> Result<(), String> {
-    let records = (!batch.is_control()).then(|| batch.each_metadata_record());
-    for record in records.into_iter().flatten() {
-        let (offset, record) = record.map_err(|error| {
-            let (first, last) = (batch.base_offset(), batch.last_offset());
-            format!(
-                "the batch at offsets {first} to {last} contains a record that this release \
-                 cannot read: {error}. Run the same release on all controllers"
-            )
-        })?;
+    for record in metadata_records(batch) {
+        let (offset, record) = record?;
         hook.before(state, batch, offset, &record);
         state
             .replay(offset, &record)
@@ -269,4 +262,20 @@ pub fn replay_with(
     }
     hook.after(state, batch);
     Ok(())
+}
+
+/// Returns the metadata records of a batch, with their offsets. A control batch has none.
+pub fn metadata_records(
+    batch: &RecordBatch,
+) -> impl Iterator<Item = Result<(Offset, MetadataRecord), String>> {
+    let records = (!batch.is_control()).then(|| batch.each_metadata_record());
+    records.into_iter().flatten().map(|record| {
+        record.map_err(|error| {
+            let (first, last) = (batch.base_offset(), batch.last_offset());
+            format!(
+                "the batch at offsets {first} to {last} contains a record that this release \
+                 cannot read: {error}. Run the same release on all controllers"
+            )
+        })
+    })
 }

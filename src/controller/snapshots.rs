@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use kraftd_base::time::{Now, Time};
-use kraftd_metadata::State;
+use kraftd_metadata::{State, StateLoader};
 use kraftd_protocol::{
     Offset, OffsetAndEpoch,
     control_records::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord},
@@ -430,7 +430,9 @@ pub struct SnapshotError {
 /// Loads a snapshot, batch by batch.
 #[derive(Debug)]
 pub struct SnapshotLoader {
+    /// Everything but the state.
     loaded: LoadedSnapshot,
+    state: StateLoader,
     next_offset: Offset,
     has_header: bool,
     has_footer: bool,
@@ -443,15 +445,16 @@ impl SnapshotLoader {
                 id,
                 ..Default::default()
             },
+            state: StateLoader::default(),
             next_offset: Offset(0),
             has_header: false,
             has_footer: false,
         }
     }
 
-    /// See [`Topics::postpone_indexes`](kraftd_metadata::topics::Topics::postpone_indexes).
+    /// See [`State::postpone_indexes`].
     pub fn postpone_indexes(mut self) -> SnapshotLoader {
-        self.loaded.state.topics.postpone_indexes();
+        self.state.postpone_indexes();
         self
     }
 
@@ -507,7 +510,7 @@ impl SnapshotLoader {
         let offset = self.loaded.id.offset.plus(-1);
         for record in batch.each_metadata_record() {
             let (_, record) = record.map_err(|error| error.to_string())?;
-            let replayed = self.loaded.state.replay(offset, &record);
+            let replayed = self.state.add(offset, record);
             replayed.map_err(|error| error.to_string())?;
         }
         Ok(())
@@ -535,7 +538,10 @@ impl SnapshotLoader {
     /// Returns the content of the snapshot, if it was complete.
     fn finish(self) -> Result<LoadedSnapshot, SnapshotError> {
         match (self.has_header, self.has_footer) {
-            (true, true) => Ok(self.loaded),
+            (true, true) => Ok(LoadedSnapshot {
+                state: self.state.finish(),
+                ..self.loaded
+            }),
             (false, _) => Err(self.error("it has no header".to_owned())),
             (true, false) => Err(self.error("it has no footer, so it is truncated".to_owned())),
         }

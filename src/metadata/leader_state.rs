@@ -32,6 +32,8 @@ pub struct LeaderState {
     pub mover: Mover,
     pub(super) notes: Notes,
     pub(super) returning: Returning,
+    /// The state in which the last check has found no partition to take off a broker in maintenance.
+    pub(super) without_hand_overs: Option<State>,
     /// The partitions whose reassignment waited only for their leader at the last check, with its leader epoch.
     pub(super) leaders_of_reassignments: BTreeSet<(TopicIdPartition, Epoch)>,
     /// The last replica for whose directory this leader has asked since its activation.
@@ -84,8 +86,9 @@ impl LeaderState {
         self.notes.forget_reports(id);
     }
 
-    /// Forgets the minimums of deleted topics, and outdated notes.
+    /// Forgets the minimums of deleted topics, outdated notes, and the state of a maintenance that may have ended.
     pub(super) fn forget_outdated(&mut self, state: &State) {
+        self.without_hand_overs = None;
         self.minimums.forget_deleted(state);
         self.notes.forget_outdated(state);
     }

@@ -22,7 +22,7 @@ pub mod controllers;
 pub mod describe_cluster;
 pub mod features;
 pub mod health;
-pub mod image;
+mod image;
 pub mod moves;
 pub mod overview;
 pub mod partitions;
@@ -31,6 +31,7 @@ pub mod replaced_leaders;
 pub mod restore;
 pub mod topics;
 
+pub use image::StateLoader;
 pub use leader_state::LeaderState;
 pub use outcome::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Options, Outcome, random_uuid};
 pub use state::{ReplayError, ReplayHook, State, Transaction};

@@ -1,12 +1,12 @@
 //! [`State`], the whole metadata of a cluster, and the replay of records that changes it.
 
-use std::sync::Arc;
+use std::{slice, sync::Arc};
 
 use kraftd_protocol::{
     Offset,
     features::MetadataVersion,
     record_batch::RecordBatch,
-    records::{BrokerRegistrationChangeRecord, MetadataRecord},
+    records::{BrokerRegistrationChangeRecord, ConfigRecord, MetadataRecord},
 };
 
 use super::{
@@ -93,6 +93,13 @@ impl State {
         self.features.metadata_version()
     }
 
+    /// Drops the indexes of topics and ACLs until a question needs them. They take half of the time of a replay, and
+    /// most readers never use them. A controller must not do this: it would stall while it builds them.
+    pub fn postpone_indexes(&mut self) {
+        self.topics.postpone_indexes();
+        self.acls.postpone_indexes();
+    }
+
     /// Applies the record at `offset` of the log. After an error the state is unchanged, and no later record may be
     /// applied to it.
     pub fn replay(&mut self, offset: Offset, record: &MetadataRecord) -> Result<(), ReplayError> {
@@ -137,14 +144,7 @@ impl State {
                 Ok(())
             }
             Config(record) => {
-                self.configs.replay(record, &self.topics);
-                self.operator_requests.replay(record);
-                if record.name == MIN_INSYNC_REPLICAS
-                    && record.resource_type == ResourceType::TOPIC.0
-                {
-                    self.topics
-                        .set_min_isr(&record.resource_name, record.value.as_deref());
-                }
+                self.replay_settings(slice::from_ref(record));
                 Ok(())
             }
             FeatureLevel(record) => self.features.replay(record),
@@ -161,6 +161,18 @@ impl State {
             AbortTransaction(_) => self.abort(),
             // A NoOp record only advances the offset. ZooKeeper migration (KIP-866) ended with Kafka 4.0.
             NoOp(_) | ZkMigrationState(_) => Ok(()),
+        }
+    }
+
+    /// Applies Config records of one resource.
+    pub(super) fn replay_settings(&mut self, records: &[ConfigRecord]) {
+        self.configs.replay(records, &self.topics);
+        for record in records {
+            self.operator_requests.replay(record);
+            if record.name == MIN_INSYNC_REPLICAS && record.resource_type == ResourceType::TOPIC.0 {
+                self.topics
+                    .set_min_isr(&record.resource_name, record.value.as_deref());
+            }
         }
     }
 

@@ -1,7 +1,11 @@
 //! Access control entries (`AclControlManager`, `AclCache`), with indexes by resource and by principal. A look-up takes
 //! the same time whether there are ten entries or a hundred thousand.
 
-use std::{borrow::Cow, cmp::Ordering, iter, sync::Arc};
+use std::{
+    borrow::Cow,
+    iter,
+    sync::{Arc, OnceLock},
+};
 
 use imbl::{OrdMap, OrdSet};
 use kraftd_protocol::{
@@ -12,42 +16,106 @@ use kraftd_security::{
     Acl, AclFilter, Operation, PatternType, Permission, ResourceType, acl::WILDCARD,
 };
 
+/// An entry with its id.
+pub(crate) type Entry = (Arc<Acl>, Uuid);
+
 /// Every access control entry.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Acls {
     by_id: OrdMap<Uuid, Arc<Acl>>,
-    /// The same entries. Those of a pattern are adjacent, and among them those of a principal. The id distinguishes
-    /// equal entries, which Kafka does not create.
-    by_pattern: OrdSet<(Arc<Acl>, Uuid)>,
-    by_principal: OrdSet<(ByPrincipal, Uuid)>,
+    /// Empty from [`Acls::postpone_indexes`] to their next use.
+    indexes: OnceLock<Indexes>,
 }
 
-/// An entry. Those of a principal are adjacent.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct ByPrincipal(Arc<Acl>);
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Indexes {
+    /// The entries of a pattern are adjacent, and among them those of a principal. The id distinguishes equal entries,
+    /// which Kafka does not create.
+    by_pattern: OrdSet<Entry>,
+    /// The hash of the principal, and the id. Principals often begin alike, so their texts would be slow to compare.
+    by_principal: OrdSet<(u32, Uuid)>,
+}
 
-impl Ord for ByPrincipal {
-    fn cmp(&self, other: &Self) -> Ordering {
-        (&self.0.principal, &self.0).cmp(&(&other.0.principal, &other.0))
+impl Indexes {
+    fn of(mut entries: Vec<Entry>) -> Indexes {
+        let by_principal = entries.iter().map(|(acl, id)| (hash(&acl.principal), *id));
+        let mut by_principal = Vec::from_iter(by_principal);
+        by_principal.sort_unstable();
+        entries.sort_unstable();
+        Indexes {
+            by_principal: by_principal.into_iter().collect(),
+            by_pattern: entries.into_iter().collect(),
+        }
+    }
+
+    fn insert(&mut self, acl: Arc<Acl>, id: Uuid) {
+        self.by_principal.insert((hash(&acl.principal), id));
+        self.by_pattern.insert((acl, id));
+    }
+
+    fn remove(&mut self, acl: Arc<Acl>, id: Uuid) {
+        self.by_principal.remove(&(hash(&acl.principal), id));
+        self.by_pattern.remove(&(acl, id));
     }
 }
 
-impl PartialOrd for ByPrincipal {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
+fn hash(principal: &str) -> u32 {
+    crc32c::crc32c(principal.as_bytes())
+}
+
+impl Default for Acls {
+    fn default() -> Acls {
+        Acls {
+            by_id: OrdMap::new(),
+            indexes: Indexes::default().into(),
+        }
+    }
+}
+
+impl PartialEq for Acls {
+    fn eq(&self, other: &Acls) -> bool {
+        self.by_id == other.by_id && self.indexes() == other.indexes()
     }
 }
 
 impl Acls {
+    pub(crate) fn postpone_indexes(&mut self) {
+        self.indexes.take();
+    }
+
+    fn indexes(&self) -> &Indexes {
+        let entries = self.by_id.iter().map(|(id, acl)| (acl.clone(), *id));
+        self.indexes.get_or_init(|| Indexes::of(entries.collect()))
+    }
+
     pub(crate) fn replay(&mut self, record: &AccessControlEntryRecord) -> Result<(), String> {
-        let acl = Arc::new(entry(record));
-        if let Some(replaced) = self.by_id.insert(record.id, acl.clone()) {
-            self.unindex(replaced, record.id);
-        }
-        self.by_principal
-            .insert((ByPrincipal(acl.clone()), record.id));
-        self.by_pattern.insert((acl, record.id));
+        self.insert(Arc::new(entry(record.clone())), record.id);
         Ok(())
+    }
+
+    fn insert(&mut self, acl: Arc<Acl>, id: Uuid) {
+        let replaced = self.by_id.insert(id, acl.clone());
+        if let Some(indexes) = self.indexes.get_mut() {
+            replaced.into_iter().for_each(|it| indexes.remove(it, id));
+            indexes.insert(acl, id);
+        }
+    }
+
+    /// Adds the entries of a snapshot. A tree is built several times as fast from sorted entries, because each insertion
+    /// finds its path in the processor's cache.
+    pub(crate) fn load(&mut self, entries: Vec<Entry>) {
+        let mut by_id = Vec::from_iter(entries.iter().map(|(acl, id)| (*id, acl.clone())));
+        by_id.sort_unstable_by_key(|(id, _)| u128::from_be_bytes(id.0));
+        let are_all_new = self.is_empty() && by_id.windows(2).all(|it| it[0].0 != it[1].0);
+        if !are_all_new {
+            return entries
+                .into_iter()
+                .for_each(|(acl, id)| self.insert(acl, id));
+        }
+        self.by_id = by_id.into_iter().collect();
+        if let Some(indexes) = self.indexes.get_mut() {
+            *indexes = Indexes::of(entries);
+        }
     }
 
     pub(crate) fn replay_remove(
@@ -57,13 +125,10 @@ impl Acls {
         let removed = self.by_id.remove(&record.id);
         let removed =
             removed.ok_or_else(|| format!("there is no access control entry {}", record.id))?;
-        self.unindex(removed, record.id);
+        if let Some(indexes) = self.indexes.get_mut() {
+            indexes.remove(removed, record.id);
+        }
         Ok(())
-    }
-
-    fn unindex(&mut self, acl: Arc<Acl>, id: Uuid) {
-        self.by_principal.remove(&(ByPrincipal(acl.clone()), id));
-        self.by_pattern.remove(&(acl, id));
     }
 
     pub fn get(&self, id: Uuid) -> Option<&Acl> {
@@ -85,14 +150,15 @@ impl Acls {
     /// Returns whether an equal entry exists.
     pub fn contains(&self, acl: &Acl) -> bool {
         let same_or_next = (Arc::new(acl.clone()), Uuid::ZERO);
-        let found = self.by_pattern.range(same_or_next..).next();
+        let found = self.indexes().by_pattern.range(same_or_next..).next();
         found.is_some_and(|(found, _)| **found == *acl)
     }
 
-    /// Returns the records that recreate these entries.
+    /// Returns the records that recreate these entries. They are ordered by pattern, so that a load need not sort
+    /// their texts.
     pub(crate) fn records(&self) -> impl Iterator<Item = MetadataRecord> + Send + use<> {
-        let entries = self.by_id.clone().into_iter();
-        entries.map(|(id, acl)| record(id, &acl).into())
+        let entries = self.indexes().by_pattern.clone().into_iter();
+        entries.map(|(acl, id)| record(id, &acl).into())
     }
 
     /// Returns the patterns with entries that apply to a resource: its own name, the wildcard, and prefixes of the
@@ -134,7 +200,7 @@ impl Acls {
         let mut end = after(name);
         loop {
             let end_key = (Arc::new(prefixed(end).first_key("")), Uuid::ZERO);
-            let Some((last, _)) = self.by_pattern.range(..end_key).next_back() else {
+            let Some((last, _)) = self.indexes().by_pattern.range(..end_key).next_back() else {
                 return;
             };
             if (last.resource_type, last.pattern_type) != (resource_type, PatternType::PREFIXED) {
@@ -171,50 +237,46 @@ impl Acls {
         entries.map(|(acl, _)| acl)
     }
 
-    fn from(&self, pattern: &Pattern, principal: &str) -> impl Iterator<Item = (&Arc<Acl>, Uuid)> {
+    fn from<'a>(
+        &'a self,
+        pattern: &Pattern,
+        principal: &str,
+    ) -> impl Iterator<Item = (&'a Arc<Acl>, Uuid)> + use<'a> {
         let first = (Arc::new(pattern.first_key(principal)), Uuid::ZERO);
-        self.by_pattern.range(first..).map(|(acl, id)| (acl, *id))
+        let entries = self.indexes().by_pattern.range(first..);
+        entries.map(|(acl, id)| (acl, *id))
     }
 
-    /// Returns the entries that a filter selects, and the number of those that it has examined.
-    pub(crate) fn search(&self, filter: &AclFilter) -> (Vec<(&Arc<Acl>, Uuid)>, usize) {
-        let mut found = self.candidates(filter);
-        let examined = found.len();
-        found.retain(|(acl, _)| filter.matches(acl));
-        (found, examined)
-    }
-
-    /// Returns the entries of the resource or principal that a filter names. If it names neither, returns all.
-    fn candidates(&self, filter: &AclFilter) -> Vec<(&Arc<Acl>, Uuid)> {
+    /// Returns the entries that a filter may select: those of the resource or principal that it names, or else all.
+    pub(super) fn candidates<'a>(
+        &'a self,
+        filter: &'a AclFilter,
+    ) -> Box<dyn Iterator<Item = (&'a Arc<Acl>, Uuid)> + 'a> {
+        let Indexes {
+            by_pattern,
+            by_principal,
+        } = self.indexes();
         match (&filter.resource_name, &filter.principal) {
             (Some(name), principal) => {
                 let types = self
                     .resource_types()
                     .filter(|it| [ResourceType::ANY, *it].contains(&filter.resource_type));
-                let patterns = Vec::from_iter(
-                    types.flat_map(|it| self.patterns_named(it, filter.pattern_type, name)),
-                );
-                let entries = patterns.iter().flat_map(|pattern| {
-                    let is_wanted = move |acl: &Acl| {
+                let patterns =
+                    types.flat_map(|it| self.patterns_named(it, filter.pattern_type, name));
+                Box::new(patterns.flat_map(move |pattern| {
+                    let entries = self.from(&pattern, principal.as_deref().unwrap_or_default());
+                    entries.take_while(move |(acl, _)| {
                         pattern.is_of(acl)
                             && principal.as_ref().is_none_or(|it| *it == acl.principal)
-                    };
-                    self.from(pattern, principal.as_deref().unwrap_or_default())
-                        .take_while(move |(acl, _)| is_wanted(acl))
-                });
-                entries.collect()
+                    })
+                }))
             }
             (None, Some(principal)) => {
-                let first = ByPrincipal(Arc::new(Pattern::first(i8::MIN).first_key(principal)));
-                let later = self
-                    .by_principal
-                    .range((first, Uuid::ZERO)..)
-                    .map(|(acl, id)| (&acl.0, *id));
-                later
-                    .take_while(|(acl, _)| acl.principal == *principal)
-                    .collect()
+                let hash = hash(principal);
+                let ids = by_principal.range((hash, Uuid::ZERO)..=(hash, Uuid([u8::MAX; 16])));
+                Box::new(ids.map(|(_, id)| (&self.by_id[id], *id)))
             }
-            (None, None) => self.by_pattern.iter().map(|(acl, id)| (acl, *id)).collect(),
+            (None, None) => Box::new(by_pattern.iter().map(|(acl, id)| (acl, *id))),
         }
     }
 
@@ -254,13 +316,13 @@ impl Acls {
 }
 
 /// Returns the entry that a record creates.
-pub(crate) fn entry(record: &AccessControlEntryRecord) -> Acl {
+pub(crate) fn entry(record: AccessControlEntryRecord) -> Acl {
     Acl {
         resource_type: ResourceType(record.resource_type),
         pattern_type: PatternType(record.pattern_type),
-        resource_name: record.resource_name.clone(),
-        principal: record.principal.clone(),
-        host: record.host.clone(),
+        resource_name: record.resource_name,
+        principal: record.principal,
+        host: record.host,
         operation: Operation(record.operation),
         permission: Permission(record.permission_type),
     }
@@ -418,7 +480,7 @@ mod tests {
             let (resource_type, pattern_type) = (ResourceType(resource_type), PatternType(pattern_type));
             let (host, operation, permission) = (None, Operation::ANY, Permission::ANY);
             let filter = AclFilter { resource_type, pattern_type, resource_name, principal, host, operation, permission };
-            let mut found = Vec::from_iter(acls.search(&filter).0.into_iter().map(|(_, id)| id));
+            let mut found = Vec::from_iter(acls.candidates(&filter).filter(|(acl, _)| filter.matches(acl)).map(|(_, id)| id));
             found.sort();
             let all = acls.by_id.iter().filter(|(_, acl)| filter.matches(acl));
             prop_assert_eq!(found, Vec::from_iter(all.map(|(id, _)| *id)));
@@ -428,7 +490,13 @@ mod tests {
     #[test]
     fn removing_a_duplicate_acl_keeps_the_other_copy() {
         let mut acls = acls(&[(PatternType::LITERAL, "a"), (PatternType::LITERAL, "a")]);
-        let (acl, _) = acls.by_pattern.iter().next().expect("an entry").clone();
+        let (acl, _) = acls
+            .indexes()
+            .by_pattern
+            .iter()
+            .next()
+            .expect("an entry")
+            .clone();
         for left in [true, false] {
             let id = *acls.by_id.keys().next().expect("an entry");
             let record = RemoveAccessControlEntryRecord {

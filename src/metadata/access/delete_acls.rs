@@ -31,19 +31,15 @@ pub fn delete_acls(
             });
             continue;
         }
-        let (found, cost) = state.acls.search(&filter);
-        examined += cost;
-        selected += found.len();
-        deleted.extend(found.iter().map(|(_, id)| *id));
-        if deleted.len() > MAX_RECORDS_PER_USER_OP {
-            let message = format!(
-                "Cannot remove more than {MAX_RECORDS_PER_USER_OP} acls in a single delete operation."
-            );
-            return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
-        }
-        if examined > MAX_EXAMINED || selected > MAX_SELECTED {
-            let message = "The request has too many broad filters. Send fewer at once, or name a principal or a resource in each.";
-            return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
+        let mut found = Vec::new();
+        for (acl, id) in state.acls.candidates(&filter) {
+            examined += 1;
+            if filter.matches(acl) {
+                selected += 1;
+                deleted.insert(id);
+                found.push(acl);
+            }
+            check_limits(examined, selected, deleted.len())?;
         }
         filter_results.push(DeleteAclsFilterResult {
             error_message: None,
@@ -61,6 +57,20 @@ pub fn delete_acls(
         ..Default::default()
     };
     Ok(Outcome::atomic(records.collect(), response))
+}
+
+fn check_limits(examined: usize, selected: usize, deleted: usize) -> Result<(), ApiError> {
+    if deleted > MAX_RECORDS_PER_USER_OP {
+        let message = format!(
+            "Cannot remove more than {MAX_RECORDS_PER_USER_OP} acls in a single delete operation."
+        );
+        return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
+    }
+    if examined > MAX_EXAMINED || selected > MAX_SELECTED {
+        let message = "The request has too many broad filters. Send fewer at once, or name a principal or a resource in each.";
+        return Err(ApiError::new(ErrorCode::POLICY_VIOLATION, message));
+    }
+    Ok(())
 }
 
 fn filter(wanted: &DeleteAclsFilter) -> AclFilter {
@@ -85,7 +95,7 @@ fn check(filter: &AclFilter) -> Result<(), &'static str> {
     }
 }
 
-fn matching_acl((acl, _): (&Arc<Acl>, Uuid)) -> DeleteAclsMatchingAcl {
+fn matching_acl(acl: &Arc<Acl>) -> DeleteAclsMatchingAcl {
     DeleteAclsMatchingAcl {
         error_message: None,
         resource_type: acl.resource_type.0,

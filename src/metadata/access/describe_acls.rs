@@ -8,15 +8,10 @@ use crate::State;
 
 /// Answers from the metadata of this node, which need not be the leader.
 pub fn describe_acls(state: &State, request: &DescribeAclsRequest) -> DescribeAclsResponse {
-    let (found, _) = state.acls.search(&AclFilter {
-        resource_type: ResourceType(request.resource_type_filter),
-        pattern_type: PatternType(request.pattern_type_filter),
-        resource_name: request.resource_name_filter.clone(),
-        principal: request.principal_filter.clone(),
-        host: request.host_filter.clone(),
-        operation: Operation(request.operation),
-        permission: Permission(request.permission_type),
-    });
+    let filter = filter(request);
+    let candidates = state.acls.candidates(&filter);
+    let mut found = Vec::from_iter(candidates.filter(|(acl, _)| filter.matches(acl)));
+    found.sort_unstable();
     // The entries of a pattern are adjacent.
     let of_one_pattern = found.chunk_by(|(one, _), (other, _)| {
         let pattern = |acl: &kraftd_security::Acl| (acl.resource_type, acl.pattern_type);
@@ -42,5 +37,23 @@ pub fn describe_acls(state: &State, request: &DescribeAclsRequest) -> DescribeAc
     DescribeAclsResponse {
         resources: resources.collect(),
         ..Default::default()
+    }
+}
+
+/// Returns whether a request examines more than this many entries.
+pub fn examines_more_than(count: usize, state: &State, request: &DescribeAclsRequest) -> bool {
+    let filter = filter(request);
+    state.acls.candidates(&filter).nth(count).is_some()
+}
+
+fn filter(request: &DescribeAclsRequest) -> AclFilter {
+    AclFilter {
+        resource_type: ResourceType(request.resource_type_filter),
+        pattern_type: PatternType(request.pattern_type_filter),
+        resource_name: request.resource_name_filter.clone(),
+        principal: request.principal_filter.clone(),
+        host: request.host_filter.clone(),
+        operation: Operation(request.operation),
+        permission: Permission(request.permission_type),
     }
 }

@@ -11,7 +11,7 @@ use crate::{
 };
 
 pub(super) fn acl_added(record: &AccessControlEntryRecord) -> What {
-    acl(&acls::entry(record), "added")
+    acl(&acls::entry(record.clone()), "added")
 }
 
 pub(super) fn acl_removed(state: &State, record: &RemoveAccessControlEntryRecord) -> Option<What> {

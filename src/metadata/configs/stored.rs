@@ -42,12 +42,15 @@ enum Stored {
 }
 
 impl Configs {
-    /// Applies a Config record. Keys unknown to this release are kept too, because brokers may know them and
-    /// snapshots must not lose them. A topic shares its name with its entry here.
-    pub(crate) fn replay(&mut self, record: &ConfigRecord, topics: &Topics) {
+    /// Applies Config records of one resource. Keys unknown to this release are kept too, because brokers may know them
+    /// and snapshots must not lose them. A topic shares its name with its entry here.
+    pub(crate) fn replay(&mut self, records: &[ConfigRecord], topics: &Topics) {
+        let Some(first) = records.first() else {
+            return;
+        };
         let (resource_type, name) = (
-            ResourceType(record.resource_type),
-            record.resource_name.as_str(),
+            ResourceType(first.resource_type),
+            first.resource_name.as_str(),
         );
         let by_name = self.by_type.entry(resource_type).or_default();
         let stored = match by_name.get_mut(name) {
@@ -64,7 +67,7 @@ impl Configs {
                     .or_insert(Stored::Packed(Arc::default()))
             }
         };
-        stored.set(&record.name, record.value.as_deref());
+        stored.set(records);
         if let Stored::Packed(text) = stored {
             if let Some(equal) = self.previous.as_ref().filter(|it| *it == text) {
                 *text = equal.clone();
@@ -161,38 +164,42 @@ impl Stored {
         }
     }
 
-    fn set(&mut self, key: &str, value: Option<&str>) {
-        match (&mut *self, value) {
-            (Stored::Map(values), Some(value)) => {
-                _ = Arc::make_mut(values).insert(key.to_owned(), value.to_owned())
-            }
-            (Stored::Map(values), None) => _ = Arc::make_mut(values).remove(key),
-            (Stored::Packed(text), Some(new))
-                if text.len() + key.len() + new.len() > MAX_PACKED_BYTES
-                    || key.contains(END)
-                    || new.contains(END) =>
-            {
-                *self = Stored::Map(Arc::new(
-                    self.values().update(key.to_owned(), new.to_owned()),
-                ));
-            }
-            (Stored::Packed(text), _) => {
-                let (before, after) = (
-                    pairs(text).take_while(|it| it.0 < key),
-                    pairs(text).skip_while(|it| it.0 <= key),
-                );
-                let mut packed = String::with_capacity(MAX_PACKED_BYTES);
-                for word in before
-                    .chain(value.map(|it| (key, it)))
-                    .chain(after)
-                    .flat_map(<[&str; 2]>::from)
-                {
-                    packed.push_str(word);
-                    packed.push(END);
+    fn set(&mut self, records: &[ConfigRecord]) {
+        let changes = records
+            .iter()
+            .map(|it| (it.name.as_str(), it.value.as_deref()));
+        match self {
+            Stored::Map(values) => {
+                let values = Arc::make_mut(values);
+                for (key, value) in changes {
+                    match value {
+                        Some(value) => values.insert(key.to_owned(), value.to_owned()),
+                        None => values.remove(key),
+                    };
                 }
-                *text = packed.into();
+            }
+            Stored::Packed(text) => {
+                let stored = pairs(text).map(|(key, value)| (key, Some(value)));
+                // The newest value of each key comes first, and stays.
+                let mut all = Vec::from_iter(changes.rev().chain(stored));
+                all.sort_by_key(|(key, _)| *key);
+                all.dedup_by_key(|(key, _)| *key);
+                *self = Stored::of(all.iter().filter_map(|&(key, value)| Some((key, value?))));
             }
         }
+    }
+
+    /// Stores keys and values, which must be ordered by key.
+    fn of<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Stored {
+        let mut packed = String::with_capacity(MAX_PACKED_BYTES);
+        for word in pairs.clone().flat_map(<[&str; 2]>::from) {
+            if packed.len() + word.len() >= MAX_PACKED_BYTES || word.contains(END) {
+                return Stored::Map(Arc::new(pairs.collect()));
+            }
+            packed.push_str(word);
+            packed.push(END);
+        }
+        Stored::Packed(packed.into())
     }
 }
 
@@ -223,12 +230,12 @@ mod tests {
             let topic = ConfigResource::new(ResourceType::TOPIC, "t");
             let (mut configs, mut expected, mut loaded) = (Configs::default(), Values::new(), Configs::default());
             for (key, value) in changes {
-                configs.replay(&topic.record(&key, value.clone()), &Topics::default());
+                configs.replay(&[topic.record(&key, value.clone())], &Topics::default());
                 prop_assert_eq!(configs.get(&topic, &key), value.as_deref());
                 expected = expected.alter(|_| value, key);
                 prop_assert_eq!(&configs.of(&topic), &expected);
             }
-            expected.into_iter().for_each(|(key, value)| loaded.replay(&topic.record(&key, Some(value)), &Topics::default()));
+            loaded.replay(&Vec::from_iter(expected.into_iter().map(|(key, value)| topic.record(&key, Some(value)))), &Topics::default());
             prop_assert_eq!(loaded, configs);
         }
     }

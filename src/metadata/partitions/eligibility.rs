@@ -10,7 +10,7 @@
 //! Kafka discards their eligible replicas too, and such a partition may never get a leader again. This module restores
 //! them with PartitionChange records after the ClearElr, so that every controller and broker replays the same.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use kraftd_protocol::records::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
 
@@ -38,26 +38,34 @@ pub(crate) fn keep_what_holds(
         _ => None,
     });
     let cleared: BTreeSet<_> = cleared.collect();
-    if cleared.is_empty() {
-        return;
-    }
-    let is_cleared = |key: &TopicIdPartition| {
-        let name = state.topics.name(key.topic_id);
-        cleared.contains(&"") || name.is_some_and(|name| cleared.contains(&&**name))
+    let topics = &state.topics;
+    let affected: Vec<TopicIdPartition> = if cleared.contains("") {
+        let eligible = topics.each(topics.with_eligible_replicas());
+        let led = eligible.filter(|(_, it)| it.leader.is_some());
+        topics
+            .without_leader()
+            .chain(led.map(|(key, _)| key))
+            .collect()
+    } else {
+        let of_topic = |topic_id| {
+            topics
+                .partitions(topic_id)
+                .map(move |(partition_id, _)| TopicIdPartition {
+                    topic_id,
+                    partition_id,
+                })
+        };
+        let ids = cleared.iter().filter_map(|name| topics.id(name));
+        ids.flat_map(of_topic).collect()
     };
-    let is_unaffected = |key: &TopicIdPartition| {
-        let partition = state.topics.partition(*key);
-        let led = partition.filter(|partition| partition.leader.is_some());
-        let named = state.topics.name(key.topic_id).zip(led);
-        named.is_some_and(|(name, partition)| acknowledges_as_before(name, &partition))
-    };
-    let eligible = state.topics.with_eligible_replicas();
-    let unaffected = eligible.filter(is_cleared).filter(is_unaffected);
-    let leaderless = state.topics.without_leader().filter(is_cleared);
-    let kept = leaderless.chain(unaffected);
-    let restored = kept.filter_map(|key| restore(key, &state.topics.partition(key)?));
-    let restored: Vec<_> = restored.collect();
-    records.extend(restored);
+    let kept = topics
+        .each(affected.into_iter())
+        .filter(|(key, partition)| {
+            let is_unaffected = |name: &Arc<str>| acknowledges_as_before(name, partition);
+            partition.leader.is_none()
+                || !partition.elr.is_empty() && topics.name(key.topic_id).is_some_and(is_unaffected)
+        });
+    records.extend(kept.filter_map(|(key, partition)| restore(key, &partition)));
 }
 
 fn restore(key: TopicIdPartition, partition: &Partition) -> Option<MetadataRecord> {

@@ -18,11 +18,16 @@ pub fn hand_over(state: &State, cx: &mut Cx<'_>) -> Outcome<bool> {
     cx.leader
         .returning
         .on_operator_request(state, state.operator_requests().maintained());
+    // A broker may keep leading a great many partitions that have no other replica.
+    let earlier = cx.leader.without_hand_overs.take();
+    let maintained = state.operator_requests().maintained();
+    let mut partitions = maintained.flat_map(|id| state.to_hand_over(id)).peekable();
+    if earlier.is_some_and(|it| state.has_no_hand_over_since(&it)) || partitions.peek().is_none() {
+        let is_needed = state.operator_requests().maintained().next().is_some();
+        cx.leader.without_hand_overs = is_needed.then(|| state.clone());
+        return Outcome::unchanged(false);
+    }
     let changes = Changes::new(state, cx);
-    let partitions = state
-        .operator_requests()
-        .maintained()
-        .flat_map(|id| state.to_hand_over(id));
     let elected = elect(&changes, partitions, Some(Election::Preferred));
     let records: Vec<_> = elected.take(MAX_ELECTIONS_PER_RUN).collect();
     let more = records.len() == MAX_ELECTIONS_PER_RUN;
@@ -35,16 +40,30 @@ impl State {
         &self,
         id: NodeId,
     ) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
-        self.topics
-            .marked(Mark::LedBy(id))
-            .filter(move |(_, partition)| {
-                let can_lead = |other: &NodeId| {
-                    *other != id
-                        && !self.operator_requests().maintains(*other)
-                        && self.brokers.is_active(*other)
-                        && self.missing_directory(partition, *other).is_none()
-                };
-                partition.isr.iter().any(can_lead)
-            })
+        let led = self.topics.marked(Mark::LedBy(id));
+        led.filter(move |(_, partition)| self.has_successor(partition, id))
+    }
+
+    fn has_successor(&self, partition: &Partition, leader: NodeId) -> bool {
+        partition.isr.iter().any(|other| {
+            *other != leader
+                && !self.operator_requests().maintains(*other)
+                && self.brokers.is_active(*other)
+                && self.missing_directory(partition, *other).is_none()
+        })
+    }
+
+    /// Returns true if the changes since a state without partitions to hand over have certainly not added one.
+    fn has_no_hand_over_since(&self, earlier: &State) -> bool {
+        let requests = self.operator_requests();
+        let is_due = |partition: Partition| {
+            let leader = partition.leader.filter(|id| requests.maintains(*id));
+            leader.is_some_and(|id| self.has_successor(&partition, id))
+        };
+        self.brokers.is_same(&earlier.brokers)
+            && requests
+                .maintained()
+                .eq(earlier.operator_requests().maintained())
+            && !self.topics.changed_since(&earlier.topics).any(is_due)
     }
 }

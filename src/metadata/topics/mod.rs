@@ -26,7 +26,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use imbl::OrdMap;
+use imbl::{OrdMap, ordmap::DiffItem};
 use kraftd_protocol::{NodeId, Uuid, features::MetadataVersion, records::*};
 
 pub use self::mark::Mark;
@@ -89,9 +89,7 @@ impl PartialEq for Topics {
 }
 
 impl Topics {
-    /// Drops the indexes until a question needs them. They take half of the time of a replay, and most readers never
-    /// use them. A controller must not do this: it would stall while it builds them.
-    pub fn postpone_indexes(&mut self) {
+    pub(super) fn postpone_indexes(&mut self) {
         self.indexes.take();
     }
 
@@ -233,6 +231,22 @@ impl Topics {
                 partition_id,
             })
         })
+    }
+
+    /// Returns the partitions of the topics that are new or have changed since an earlier state. The cost depends only
+    /// on these topics, because both states share the memory of the others.
+    pub(super) fn changed_since<'a>(
+        &'a self,
+        earlier: &'a Topics,
+    ) -> impl Iterator<Item = Partition<'a>> {
+        let changed = earlier.topics.diff(&self.topics).filter_map(|it| match it {
+            DiffItem::Add(_, topic)
+            | DiffItem::Update {
+                new: (_, topic), ..
+            } => Some(topic),
+            DiffItem::Remove(..) => None,
+        });
+        changed.flat_map(|topic| topic.partitions().map(|(_, partition)| partition))
     }
 
     /// Returns the partitions with a replica outside the ISR, once for each such replica.

@@ -1,6 +1,6 @@
 //! Performs the effects of a core: the only place that looks at them.
 
-use kraftd_controller::{Effect, RequestId, SnapshotBatches};
+use kraftd_controller::{Effect, ReadJob, RequestId, SnapshotBatches};
 use kraftd_metadata::{brokers::listeners::Probe, moves::mover::PlanJob};
 use kraftd_protocol::{
     Epoch, NodeId, Offset, OffsetAndEpoch,
@@ -25,6 +25,11 @@ pub trait Io {
     fn send(&mut self, to: Peer, id: RequestId, request: Request);
 
     fn reply(&mut self, token: Token, response: Response);
+
+    /// See [`Effect::Read`]. By default, it is done at once.
+    fn read(&mut self, job: Box<ReadJob>) {
+        self.reply(job.token(), job.run());
+    }
 
     /// See [`Effect::Resume`]. Raft alone never needs this.
     fn resume_later(&mut self) {
@@ -98,6 +103,7 @@ pub fn perform(effect: impl Into<Effect>, io: &mut impl Io) {
         Effect::WriteSnapshot { id, batches } => io.write_snapshot(id, batches),
         Effect::Probe(probe) => io.probe(probe),
         Effect::Plan(job) => io.plan(job),
+        Effect::Read(job) => io.read(job),
         Effect::Resume => io.resume_later(),
     }
 }

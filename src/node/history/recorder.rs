@@ -91,7 +91,7 @@ impl Recorder {
         if self.narrated != Some(start.offset) {
             self.narrator.abort();
         }
-        state.topics.postpone_indexes();
+        state.postpone_indexes();
         for batch in batches {
             // The controller has replayed the same batch. If that has failed, the process is ending.
             if replay_with(&mut state, &batch, &mut self.narrator).is_err() {

@@ -3,9 +3,9 @@
 use std::{collections::BTreeMap, path::PathBuf};
 
 use kraftd_base::words::escaped;
-use kraftd_controller::replay;
+use kraftd_controller::metadata_records;
 use kraftd_metadata::{
-    State,
+    State, StateLoader,
     configs::UNCLEAN_LEADER_ELECTION_ENABLE,
     restore::{self, Evidence, Listing, Plan, RestoreError},
 };
@@ -83,13 +83,16 @@ pub fn plan(situation: &Situation, listings: &[Listing], now_ms: i64) -> Outcome
 
 /// Returns the metadata without an open transaction, which the recovery aborts.
 pub(crate) fn stable_state(log: &Survivor) -> Outcome<State> {
-    let (mut state, mut outcome) = (State::default(), Ok(()));
-    let each = |batch| {
+    let (mut loader, mut outcome) = (StateLoader::default(), Ok(()));
+    loader.postpone_indexes();
+    log.replay(|batch| {
         if outcome.is_ok() {
-            outcome = replay(&mut state, &batch);
+            outcome = metadata_records(&batch).try_for_each(|record| {
+                let (offset, record) = record?;
+                loader.add(offset, record).map_err(|it| it.to_string())
+            });
         }
-    };
-    log.replay(each)?;
+    })?;
     outcome?;
-    Ok(state.stable().clone())
+    Ok(loader.finish().stable().clone())
 }

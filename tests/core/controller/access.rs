@@ -37,6 +37,7 @@ use kraftd::{
         TokenOptions,
     },
 };
+use testing::requests::describe_topics;
 
 use crate::{
     broker::{Broker, topic},
@@ -356,6 +357,25 @@ fn clients_may_do_only_what_acls_allow() {
     };
     assert_eq!(filter_results[0].matching_acls.len(), 1);
     assert_eq!(create(&mut quorum, "orders-2").error_code, hidden);
+}
+
+/// A large read works on a copy of the state, and needs a copy of the rules, too.
+#[test]
+fn a_large_read_shows_only_what_acls_allow() {
+    let mut quorum = Quorum::with(1, |settings| {
+        settings.metadata.authorizer = Some(Arc::new(Authorizer {
+            super_users: Default::default(),
+            allows_without_acl: true,
+        }));
+    });
+    quorum.call(3, creation(&["DENY User:* * DESCRIBE_CONFIGS TOPIC t7.."]));
+    let names = Vec::from_iter((0..100).map(|it| format!("t{it}")));
+    let Response::DescribeConfigs(response) = quorum.call(4, describe_topics(&names)) else {
+        panic!("another API");
+    };
+    let codes = response.results.iter().map(|it| it.error_code);
+    let hidden = codes.filter(|it| *it == ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!((response.results.len(), hidden.count()), (100, 11));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kraftd::{
-    metadata::State,
+    metadata::{State, StateLoader},
     protocol::{BrokerEpoch, Epoch, NodeId, Offset, Uuid, records::*},
 };
 use proptest::prelude::*;
@@ -250,6 +250,27 @@ fn any_record() -> impl Strategy<Value = MetadataRecord> {
     prop_oneof![2 => cluster, 1 => rest]
 }
 
+/// Returns any record, or several that a [`StateLoader`] stores in one step.
+fn any_run() -> impl Strategy<Value = Vec<MetadataRecord>> {
+    let key = prop::sample::select(vec!["a", "b", "min.insync.replicas"]);
+    let setting = ("[ab]", key, prop::option::of("[12]|x{300}"))
+        .prop_map(|(of, key, value)| config(2, &of, key, value.as_deref()));
+    let entry = (0..9_u8, "[abc]", "[abc]").prop_map(|(id, resource_name, principal)| {
+        AccessControlEntryRecord {
+            id: Uuid([id; 16]),
+            resource_name,
+            principal,
+            ..Default::default()
+        }
+        .into()
+    });
+    prop_oneof![
+        prop::collection::vec(any_record(), 1),
+        prop::collection::vec(setting, 1..6),
+        prop::collection::vec(entry, 1..6),
+    ]
+}
+
 proptest! {
     #[test]
     fn a_snapshot_restores_the_same_state(records in prop::collection::vec(any_record(), 0..80)) {
@@ -272,6 +293,22 @@ proptest! {
             loaded.replay(Offset(0), &read).expect("a record of a snapshot");
         }
         prop_assert_eq!(&loaded, &state);
+    }
+
+    /// A recovery loads a whole log in this way, with its repeated and removed entries.
+    #[test]
+    fn a_load_in_bulk_equals_a_replay(
+        runs in prop::collection::vec(any_run(), 0..30),
+        is_postponed: bool,
+    ) {
+        let (mut state, mut loader) = (State::default(), StateLoader::default());
+        if is_postponed {
+            loader.postpone_indexes();
+        }
+        for record in runs.into_iter().flatten() {
+            prop_assert_eq!(state.replay(Offset(0), &record), loader.add(Offset(0), record));
+        }
+        prop_assert_eq!(loader.finish(), state);
     }
 
     /// Snapshots are written at the cluster's metadata.version, so no record may need a later one.

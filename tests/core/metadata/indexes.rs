@@ -55,7 +55,7 @@ proptest! {
     #[test]
     fn the_index_equals_a_scan(records in vec(record(), 0..100)) {
         let (mut state, mut late) = (State::default(), State::default());
-        late.topics.postpone_indexes();
+        late.postpone_indexes();
         for record in &records {
             prop_assert_eq!(state.replay(Offset(0), record), late.replay(Offset(0), record));
         }

@@ -267,6 +267,23 @@ pub fn describe(
     request.into()
 }
 
+/// Returns a request for all settings of these topics, with their documentation.
+pub fn describe_topics(names: &[String]) -> Request {
+    let resource = |name: &String| describe_configs::DescribeConfigsResource {
+        resource_type: TOPIC,
+        resource_name: name.clone(),
+        configuration_keys: None,
+        ..Default::default()
+    };
+    let request = describe_configs::DescribeConfigsRequest {
+        resources: names.iter().map(resource).collect(),
+        include_synonyms: true,
+        include_documentation: true,
+        ..Default::default()
+    };
+    request.into()
+}
+
 /// The content of an AlterPartition request for one partition.
 pub struct Isr {
     pub sender: (i32, BrokerEpoch),

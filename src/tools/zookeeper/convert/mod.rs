@@ -58,7 +58,7 @@ pub fn convert(tree: Tree, options: &Options) -> Import {
         offset: Offset(tree.zxid.max(1)),
         epoch: Epoch(1),
     };
-    import.content.state.topics.postpone_indexes();
+    import.content.state.postpone_indexes();
     let mut converter = Converter {
         tree,
         options,
