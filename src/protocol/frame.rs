@@ -12,12 +12,30 @@ use super::{
 /// Above this length, a connection does not keep the memory of a frame.
 const LARGE_BYTES: usize = 1 << 16;
 
+/// Most frames are shorter than this.
+const USUAL_BYTES: usize = 256;
+
 /// Length of the prefix.
 const PREFIX_BYTES: usize = 4;
 
 /// Removes the first frame from the received bytes, or returns `None` if it is not complete. A length above
 /// `max_bytes` is refused before any memory is reserved for it.
 pub fn split(received: &mut BytesMut, max_bytes: usize) -> Result<Option<Bytes>> {
+    let length = length(received, max_bytes)?;
+    let Some(length) = length.filter(|length| received.len() >= PREFIX_BYTES + length) else {
+        return Ok(None);
+    };
+    received.advance(PREFIX_BYTES);
+    let frame = received.split_to(length).freeze();
+    if length > LARGE_BYTES {
+        // Otherwise the connection would keep the memory of this frame, and reuse it when the frame is dropped.
+        *received = BytesMut::from(&received[..]);
+    }
+    Ok(Some(frame))
+}
+
+/// Returns the length that the first frame announces, or `None` if its prefix is not complete.
+pub fn length(received: &[u8], max_bytes: usize) -> Result<Option<usize>> {
     let Some(prefix) = received.first_chunk::<PREFIX_BYTES>() else {
         return Ok(None);
     };
@@ -28,25 +46,21 @@ pub fn split(received: &mut BytesMut, max_bytes: usize) -> Result<Option<Bytes>>
             "a frame of {length} bytes was announced, 0 to {max_bytes} are accepted"
         )));
     }
-    let length = length as usize;
-    if received.len() < PREFIX_BYTES + length {
-        return Ok(None);
-    }
-    received.advance(PREFIX_BYTES);
-    let frame = received.split_to(length).freeze();
-    if length > LARGE_BYTES {
-        // Otherwise the connection would keep the memory of this frame, and reuse it when the frame is dropped.
-        *received = BytesMut::from(&received[..]);
-    }
-    Ok(Some(frame))
+    Ok(Some(length as usize))
 }
 
 /// Makes room for the next read, so that one read takes a whole frame of the usual size.
 pub fn make_room(received: &mut BytesMut) {
-    const USUAL_BYTES: usize = 256;
     if received.capacity() - received.len() < USUAL_BYTES {
         received.reserve(4 * USUAL_BYTES);
     }
+}
+
+/// Makes room for the whole first frame, which has this `length`, so that it is never copied. Returns where it ends.
+pub fn reserve(received: &mut BytesMut, length: usize) -> usize {
+    let end = PREFIX_BYTES + length;
+    received.reserve((end + USUAL_BYTES).saturating_sub(received.len()));
+    end
 }
 
 /// Returns a message with its length in front, ready to be sent in one write.
@@ -57,17 +71,16 @@ pub fn frame(message: &[u8]) -> Bytes {
     framed.freeze()
 }
 
-/// Turns a message in parts into a frame. The first part is copied behind the length. It is always
-/// short, because only long fields are parts of their own.
+/// Turns a message in parts into a frame. A short first part is copied behind the length, so that one write
+/// sends both.
 pub(crate) fn of_parts(mut parts: Vec<Bytes>) -> Result<Vec<Bytes>> {
     let length: usize = parts.iter().map(Bytes::len).sum();
     let prefix = i32::try_from(length)
         .map_err(|_| Malformed::new(format!("a message of {length} bytes fits in no frame")))?;
-    if let Some(first) = parts.first_mut() {
-        let mut framed = BytesMut::with_capacity(PREFIX_BYTES + first.len());
-        framed.put_i32(prefix);
-        framed.put_slice(first);
-        *first = framed.freeze();
+    let prefix = prefix.to_be_bytes();
+    match parts.first_mut().filter(|it| it.len() <= LARGE_BYTES) {
+        Some(first) => *first = [&prefix[..], first].concat().into(),
+        None => parts.insert(0, Bytes::copy_from_slice(&prefix)),
     }
     Ok(parts)
 }

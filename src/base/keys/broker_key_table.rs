@@ -375,7 +375,7 @@ broker_keys! {
     "producer.id.expiration.check.interval.ms" Int Some("600000"), AtLeast(1), ReadOnly, Broker;
     "producer.id.expiration.ms" Int Some("86400000"), AtLeast(1), ClusterWide, Broker;
     "producer.purgatory.purge.interval.requests" Int Some("1000"), Anything, ReadOnly, Broker;
-    "queued.max.request.bytes" Long Some("-1"), Anything, ReadOnly, Unserved,
+    "queued.max.request.bytes" Long Some("-1"), Anything, ReadOnly, Controller,
         "The maximum size of all waiting requests.";
     "queued.max.requests" Int Some("500"), AtLeast(1), ReadOnly, JavaController;
     "quota.window.num" Int Some("11"), AtLeast(1), ReadOnly, Controller,

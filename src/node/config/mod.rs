@@ -254,6 +254,8 @@ pub struct Config {
     /// A start adds what is on the disk, and the raw settings, whose secrets `Debug` would show.
     pub metadata: metadata::Options,
     pub max_frame_bytes: usize,
+    /// `queued.max.request.bytes`, if it sets a limit.
+    pub max_in_flight_bytes: Option<usize>,
     pub max_connection_idle_ms: u64,
     pub connections: ConnectionLimits,
     pub monitoring: Monitoring,
@@ -319,6 +321,10 @@ impl Config {
             fetch_snapshot_max_bytes: size("controller.quorum.fetch.snapshot.max.bytes")?,
             heartbeat_interval_ms: values.ms("broker.heartbeat.interval.ms")?,
             max_frame_bytes: size("socket.request.max.bytes")?,
+            max_in_flight_bytes: match values.number("queued.max.request.bytes", i64::MIN)? {
+                ..=0 => None,
+                bytes => Some(bytes as usize),
+            },
             max_connection_idle_ms: match values.number("connections.max.idle.ms", i64::MIN)? {
                 never if never < 0 => u64::MAX,
                 ms => ms as u64,

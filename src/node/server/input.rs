@@ -1,7 +1,7 @@
 //! What other threads send to the controller thread, and what they get back.
 
 use kraftd_base::time::Now;
-use kraftd_controller::{Caller, Controller, LogEvent, Measurements, RequestId};
+use kraftd_controller::{Caller, Controller, LogEvent, Measurements, ReadJob, RequestId};
 use kraftd_metadata::{
     brokers::{
         Session,
@@ -79,19 +79,16 @@ impl ControllerStatus {
 
 /// The answer to a request.
 #[derive(Debug)]
-pub struct Answer {
-    pub response: Response,
-    /// The response's part of the bytes in flight, if it holds part of the log or of a snapshot. Released when
-    /// the response has been sent.
-    pub permit: Option<Permit>,
+pub enum Answer {
+    /// A response that holds a part of the log or of a snapshot comes with its part of the bytes in flight.
+    Ready(Response, Option<Permit>),
+    /// A large read, which the connection must do.
+    Read(Box<ReadJob>),
 }
 
 impl From<Response> for Answer {
     fn from(response: Response) -> Answer {
-        Answer {
-            response,
-            permit: None,
-        }
+        Answer::Ready(response, None)
     }
 }
 

@@ -22,6 +22,7 @@ use super::{
     connection::{
         self, Acceptor,
         accept::{ConnectionQuotas, accept},
+        in_flight::InFlightBytes,
         logins::Logins,
     },
     die, disk,
@@ -69,6 +70,7 @@ pub(crate) struct NetworkSetup<'a> {
     /// In the order of the configuration.
     pub listeners: Vec<BoundListener>,
     pub quotas: ConnectionQuotas,
+    pub in_flight: InFlightBytes,
     pub reactor: Reactor,
     pub startup: Startup,
     pub clock: Clock,
@@ -98,6 +100,7 @@ pub(crate) fn start_network(setup: NetworkSetup) -> Result<Network, StartError> 
         cluster_id,
         listeners,
         quotas,
+        in_flight,
         reactor: Reactor { runtime, asked },
         startup,
         clock,
@@ -174,6 +177,7 @@ pub(crate) fn start_network(setup: NetworkSetup) -> Result<Network, StartError> 
             max_idle: Duration::from_millis(config.max_connection_idle_ms),
             frame_timeout: connection::FRAME_TIMEOUT,
             next_token: Arc::clone(&next_token),
+            in_flight: in_flight.clone(),
             logins: logins.clone().filter(|_| has_logins(settings)),
         };
         (bound.sockets, Arc::new(acceptor))

@@ -9,7 +9,7 @@ use std::{
 };
 
 use kraftd_base::time::Now;
-use kraftd_controller::{RequestId, SnapshotBatches};
+use kraftd_controller::{ReadJob, RequestId, SnapshotBatches};
 use kraftd_metadata::{brokers::listeners::Probe, moves::mover::PlanJob};
 use kraftd_protocol::{
     Epoch, NodeId, OffsetAndEpoch,
@@ -258,6 +258,10 @@ impl Io for Node {
 
     fn reply(&mut self, token: Token, response: Response) {
         self.replies.send(token, response);
+    }
+
+    fn read(&mut self, job: Box<ReadJob>) {
+        self.replies.send_read(job);
     }
 
     fn resume_later(&mut self) {

@@ -6,6 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use kraftd_controller::ReadJob;
 use kraftd_protocol::api::Response;
 use kraftd_raft::Token;
 use tokio::sync::oneshot;
@@ -27,6 +28,11 @@ struct Waiting {
 }
 
 impl Replies {
+    pub(super) fn new(in_flight: InFlightBytes) -> Replies {
+        let waiting = Mutex::default();
+        Replies { waiting, in_flight }
+    }
+
     pub(super) fn add(&self, token: Token, reply: oneshot::Sender<Answer>) {
         let permit = None;
         self.lock().insert(token, Waiting { reply, permit });
@@ -35,7 +41,7 @@ impl Replies {
     /// Reserves memory for a response with up to `max_bytes` of the log or of a snapshot. Returns how many it may
     /// have.
     pub(super) fn reserve(&self, token: Token, max_bytes: usize) -> usize {
-        let permit = self.in_flight.permit(max_bytes);
+        let permit = self.in_flight.for_records(max_bytes);
         let max_bytes = permit.max_bytes();
         if let Some(waiting) = self.lock().get_mut(&token) {
             waiting.permit = Some(permit);
@@ -64,7 +70,13 @@ impl Replies {
             permit.set_actual_size(read_bytes(&response));
         }
         // The client may have disconnected.
-        let _gone = reply.send(Answer { response, permit });
+        let _gone = reply.send(Answer::Ready(response, permit));
+    }
+
+    /// Passes a large read to the connection that waits for it.
+    pub(super) fn send_read(&self, job: Box<ReadJob>) {
+        let waiting = self.lock().remove(&job.token());
+        let _gone = waiting.map(|it| it.reply.send(Answer::Read(job)));
     }
 
     /// Closes the connections that still wait for a response.

@@ -19,6 +19,7 @@ use tracing::info;
 use super::{
     StartError,
     clock::Clock,
+    connection::in_flight::InFlightBytes,
     disk::DiskThread,
     history::HistoryThread,
     http,
@@ -78,7 +79,8 @@ pub fn run_monitored(
     let sockets = listeners.iter().flat_map(|bound| &bound.sockets);
     startup.bound(sockets.chain(http_listeners.iter().map(|(socket, _)| socket)))?;
     let (clock, inbox) = (Clock::start(), Arc::new(Inbox::default()));
-    let replies = Arc::new(Replies::default());
+    let in_flight = InFlightBytes::new(config.max_in_flight_bytes);
+    let replies = Arc::new(Replies::new(in_flight.clone()));
     let (directory_id, disk, restored) = start_disk(config, ensemble, clock, &inbox, &replies)?;
     let directory = config.identity.metadata_log_dir.join(directory::NAME);
     let history =
@@ -103,6 +105,7 @@ pub fn run_monitored(
         cluster_id: cluster_id.clone(),
         listeners,
         quotas,
+        in_flight,
         reactor,
         startup,
         clock,

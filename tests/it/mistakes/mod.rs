@@ -19,6 +19,7 @@ mod other_nodes;
 mod outputs;
 mod refusals;
 pub mod site;
+mod slow_clients;
 mod sockets;
 mod threads;
 mod unread;

@@ -215,7 +215,7 @@ impl AcceptLoop {
 }
 
 /// Returns the member that a client id stands for.
-fn member_of(client_id: Option<&str>, shared: &SharedState) -> Option<Member> {
+pub(super) fn member_of(client_id: Option<&str>, shared: &SharedState) -> Option<Member> {
     match client_id {
         Some(COMMAND_CLIENT_ID) => Some(Member::Operator),
         _ => shared.members.get(node_id(client_id)?),

@@ -25,6 +25,17 @@ pub(super) enum End {
     Stalled(Duration),
     #[error("timed out: the client did not read a response within {} ms (connections.max.idle.ms)", .0.as_millis())]
     Unread(Duration),
+    #[error(
+        "the client sends or reads too slowly, and the memory for requests and responses is used up \
+         (queued.max.request.bytes)"
+    )]
+    TooSlow,
+    #[error(
+        "timed out: other clients have used up the memory for requests and responses for {} s \
+         (queued.max.request.bytes)",
+        .0.as_secs()
+    )]
+    NoRoom(Duration),
     #[error("{0}")]
     Malformed(#[from] Malformed),
     #[error("expected a Kafka request, but received {0}")]
@@ -142,6 +153,8 @@ impl End {
             End::Crowded(_)
             | End::Stalled(_)
             | End::Unread(_)
+            | End::TooSlow
+            | End::NoRoom(_)
             | End::Expired
             | End::Unconfirmed(_)
             | End::NoKeys(_)

@@ -1,5 +1,5 @@
-//! Decodes and encodes large messages on another thread. If the network thread is silent for a fraction of a second,
-//! the followers elect another leader.
+//! Decodes and encodes large messages on another thread, which also does the large reads. If the network thread is
+//! silent for a fraction of a second, the followers elect another leader.
 
 use std::time::{Duration, Instant};
 

@@ -152,11 +152,15 @@ fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
 
 /// Sets the options of a connection, as Kafka's `Selector` and `SocketServer` do. `TCP_NODELAY` sends small
 /// messages at once. Keepalive detects hosts that died, and keeps firewalls and NAT from dropping idle
-/// connections.
+/// connections. Without a limit for unsent bytes, the kernel would hold megabytes for each client that does not read,
+/// and count them against the memory of a container.
 pub(crate) fn set_up(stream: &TcpStream) -> io::Result<()> {
     const IDLE: Duration = Duration::from_secs(60);
     const INTERVAL: Duration = Duration::from_secs(10);
+    const MAX_UNSENT_BYTES: u32 = 128 << 10;
     let keepalive = TcpKeepalive::new().with_time(IDLE).with_interval(INTERVAL);
     stream.set_nodelay(true)?;
-    SockRef::from(stream).set_tcp_keepalive(&keepalive)
+    let socket = SockRef::from(stream);
+    socket.set_tcp_notsent_lowat(MAX_UNSENT_BYTES)?;
+    socket.set_tcp_keepalive(&keepalive)
 }

@@ -13,6 +13,7 @@ pub mod listener;
 pub(super) mod logins;
 pub(super) mod open_files;
 mod redirects;
+mod transfer;
 
 use std::{
     future,
@@ -27,20 +28,18 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use kraftd_controller::{
-    Caller, Lane,
+    Caller, Lane, ReadJob,
     apis::{self, RequiredPermission},
     limits,
 };
 use kraftd_protocol::{
     api::{ApiKey, Request, Response},
-    frame,
     header::RequestHeader,
     wire::Reader,
 };
 use kraftd_raft::Token;
 use kraftd_security::{Operation, SecurityProtocol, Sender};
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
     sync::oneshot,
     time::{Instant, timeout},
@@ -50,7 +49,8 @@ use self::{
     authentication::ClientSession,
     broker_link::BrokerLink,
     connection_slots::Slot,
-    end::{AuthenticationError, End, foreign},
+    end::{AuthenticationError, End},
+    in_flight::{Direction, InFlightBytes, Permit},
     large_messages::{LARGE_REQUEST_BYTES, SLOW_RESPONSE, timed},
     logins::Logins,
     redirects::Redirects,
@@ -66,10 +66,6 @@ use crate::driver::shared::{Member, SharedState};
 
 /// How long a frame may take to arrive in full. This guards against clients that send very slowly (slow loris).
 pub(crate) const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Limit for requests that a client sends before it has the answer to an earlier one. Further ones are read when it
-/// has.
-const MAX_EARLY_BYTES: usize = 16 << 10;
 
 /// State shared by all connections to a listener.
 pub(crate) struct Acceptor {
@@ -88,8 +84,9 @@ pub(crate) struct Acceptor {
     pub max_idle: Duration,
     /// [`FRAME_TIMEOUT`].
     pub frame_timeout: Duration,
-    /// Shared by all listeners, like `logins`.
+    /// Shared by all listeners, like `in_flight` and `logins`.
     pub next_token: Arc<AtomicU64>,
+    pub in_flight: InFlightBytes,
     /// `None` if the listener uses neither TLS nor SASL.
     pub logins: Option<Arc<Logins>>,
 }
@@ -167,6 +164,8 @@ struct Connection {
     client_id: Option<String>,
     /// Received bytes that have not been split into frames yet.
     received: BytesMut,
+    /// The part of the budget that the present request uses, if it is large.
+    request_permit: Option<Permit>,
     /// The first request, if it was read to identify the client and has not been answered yet.
     first: Option<Bytes>,
     /// Set once a broker has sent a heartbeat or a Fetch.
@@ -204,6 +203,7 @@ impl Connection {
             session: None,
             client_id: None,
             received: BytesMut::new(),
+            request_permit: None,
             first: None,
             broker: None,
             redirects: Redirects::default(),
@@ -287,7 +287,11 @@ impl Connection {
                 });
             }
         };
-        let Answer { response, permit } = answer;
+        let is_large = is_large || matches!(answer, Answer::Read(_));
+        let (response, permit) = match answer {
+            Answer::Ready(response, permit) => (response, permit),
+            Answer::Read(job) => Box::pin(self.read(job, &mut busy)).await?,
+        };
         self.redirects.follow(&response, begun)?;
         let throttle = throttle_of(&response);
         let may_be_large =
@@ -295,6 +299,11 @@ impl Connection {
         let encode = move || response.encode_frame(version, header.correlation_id);
         let parts = timed(may_be_large, &mut busy, encode).await??;
         let pause = throttle.max(self.pause_after(key, busy));
+        // While the client reads, only the encoded response is in memory.
+        let bytes = parts.iter().map(Bytes::len).sum();
+        let reserved = (frame, self.request_permit.take(), permit);
+        let permit = self.acceptor.in_flight.take(Direction::Response, bytes);
+        drop(reserved);
         self.send(parts).await?;
         drop(permit);
         if pause.is_zero() {
@@ -302,6 +311,21 @@ impl Connection {
         }
         // Like Kafka, do not rely on the client to pause by itself.
         timeout(pause, self.hung_up()).await.map_or(Ok(()), Err)
+    }
+
+    /// Does a large read on another thread, when there is room for its response.
+    async fn read(
+        &mut self,
+        job: Box<ReadJob>,
+        busy: &mut Duration,
+    ) -> Result<(Response, Option<Permit>), End> {
+        let bytes = self.acceptor.in_flight.bytes_of_large_read();
+        let room = self.room(Direction::Response, bytes);
+        let permit = tokio::select! {
+            permit = room => permit?,
+            end = self.hung_up() => return Err(end),
+        };
+        Ok((timed(true, busy, || job.run()).await?, Some(permit)))
     }
 
     /// Returns for how long the client may send no further request, because it has used up a quota. `busy` is the
@@ -312,16 +336,6 @@ impl Connection {
             Some(RequiredPermission::Cluster(Operation::CLUSTER_ACTION)) => Duration::ZERO,
             _ => shared.quotas.on_request(&self.sender, busy, clock.time()),
         }
-    }
-
-    async fn send(&mut self, parts: Vec<Bytes>) -> Result<(), End> {
-        let max_idle = self.acceptor.max_idle;
-        for part in parts {
-            let written = timeout(max_idle, self.stream.write_all(&part)).await;
-            written.map_err(|_| End::Unread(max_idle))??;
-        }
-        let flushed = timeout(max_idle, self.stream.flush()).await;
-        Ok(flushed.map_err(|_| End::Unread(max_idle))??)
     }
 
     /// Passes a request to the controller and waits for its response. Heartbeats that change nothing, or whose
@@ -355,55 +369,6 @@ impl Connection {
             end = self.hung_up() => Err(end),
         }
     }
-
-    /// Waits until the client disconnects. Never returns if the client sends much more before.
-    async fn hung_up(&mut self) -> End {
-        while self.received.len() < MAX_EARLY_BYTES {
-            frame::make_room(&mut self.received);
-            match self.stream.read_buf(&mut self.received).await {
-                Ok(0) => return End::Closed,
-                Ok(_) => {}
-                Err(error) => return error.into(),
-            }
-        }
-        future::pending().await
-    }
-
-    /// Waits for a request.
-    async fn next_frame(&mut self, max_bytes: usize) -> Result<Bytes, End> {
-        let max_idle = self.acceptor.max_idle;
-        self.next_frame_within(max_bytes, max_idle).await
-    }
-
-    /// Waits for a request that begins within `max_idle`.
-    async fn next_frame_within(
-        &mut self,
-        max_bytes: usize,
-        max_idle: Duration,
-    ) -> Result<Bytes, End> {
-        let frame_timeout = self.acceptor.frame_timeout;
-        let mut begun: Option<Instant> = None;
-        loop {
-            match frame::split(&mut self.received, max_bytes) {
-                Ok(Some(frame)) => return Ok(frame),
-                Ok(None) => {}
-                Err(error) => return Err(foreign(&self.received).unwrap_or(error.into())),
-            }
-            let (limit, end) = if self.received.is_empty() {
-                (max_idle, End::Idle(max_idle))
-            } else {
-                let begun = *begun.get_or_insert_with(Instant::now);
-                let left = frame_timeout.saturating_sub(begun.elapsed());
-                (left, End::Stalled(frame_timeout))
-            };
-            // The buffer grows with the data that arrives, not with the length that the frame claims.
-            frame::make_room(&mut self.received);
-            let read = timeout(limit, self.stream.read_buf(&mut self.received)).await;
-            if read.map_err(|_| end)?? == 0 {
-                return Err(End::Closed);
-            }
-        }
-    }
 }
 
 /// Whether both ends of a connection are on this host.
@@ -427,6 +392,7 @@ fn throttle_of(response: &Response) -> Duration {
 mod tests {
     use std::{fs, io::Write, net::SocketAddr, thread};
 
+    use kraftd_protocol::frame;
     use rustls::{ClientConfig, ClientConnection};
     use tokio::{net::TcpListener, runtime, task::yield_now};
 
@@ -451,6 +417,7 @@ mod tests {
             max_idle: Duration::from_millis(100),
             frame_timeout: Duration::from_millis(50),
             next_token: Arc::default(),
+            in_flight: InFlightBytes::default(),
             logins: None,
         })
     }
