@@ -14,7 +14,7 @@ use kraftd::{
     words::counted,
 };
 
-use super::{node_file, target::Remote};
+use super::{node_file, progress::Bar, target::Remote};
 
 #[derive(clap::Args)]
 #[command(
@@ -91,7 +91,7 @@ fn check_quorum(target: &Target, follow: bool) -> Outcome {
         copy,
         warnings,
         errors,
-    } = Examination::of(target)?;
+    } = Bar::during("Examining the quorum", || Examination::of(target))?;
     copy.iter().for_each(|it| say!("{}", it.summary()));
     warnings.iter().for_each(|it| say!("warning: {it}."));
     errors

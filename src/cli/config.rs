@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use kraftd::{
     config::values::{HIDDEN, Origin},
     console::{complain, say},
-    failure::Outcome,
-    keys::broker_keys::{BROKER_KEYS, Usage},
+    failure::{Outcome, fail},
+    keys::broker_keys::{BROKER_KEYS, BrokerKey, Usage},
     properties,
 };
 
@@ -43,6 +43,13 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let values = file.values();
     let path = file.path;
     let values = values.map_err(|error| error.in_file(&path))?;
+    let mut keys = values.all_set().keys();
+    if keys.len() > 0 && keys.all(|key| BrokerKey::named(key).is_none()) {
+        return fail!(
+            "{} sets none of Kafka's keys. Specify the configuration file of a node, such as controller.properties",
+            path.display()
+        );
+    }
     for warning in &values.warnings {
         complain!("{}: {warning}", path.display());
     }

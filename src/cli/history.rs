@@ -10,8 +10,11 @@ use kraftd::{
     inspect::Start,
     log::reader::metadata_directory,
     machine::now_ms,
-    metadata::changes::{Change, Kind, Narrator},
-    protocol::NodeId,
+    metadata::{
+        ReplayHook, State,
+        changes::{Change, Kind, Narrator},
+    },
+    protocol::{NodeId, Offset, record_batch::RecordBatch, records::MetadataRecord},
     supervisor::layout::Layout,
 };
 use serde_json::json;
@@ -40,8 +43,9 @@ pub struct Arguments {
     target: target::Arguments,
 }
 
-/// The changes that are known.
-struct Known {
+/// The changes that the arguments select. The others are dropped while they are read.
+struct Selection<'a> {
+    arguments: &'a Arguments,
     changes: Vec<Change>,
     /// `controller` or `log`.
     source: &'static str,
@@ -49,22 +53,54 @@ struct Known {
     since_ms: Option<i64>,
 }
 
+impl Selection<'_> {
+    fn new<'a>(arguments: &'a Arguments, source: &'static str) -> Selection<'a> {
+        Selection {
+            arguments,
+            changes: Vec::new(),
+            source,
+            since_ms: None,
+        }
+    }
+
+    fn offer(&mut self, change: Change) {
+        self.since_ms.get_or_insert(change.origin.time_ms);
+        if self.arguments.selects(&change) {
+            self.changes.push(change);
+        }
+    }
+}
+
+/// Selects changes during a replay of the log.
+struct Selector<'a>(Narrator, Selection<'a>);
+
+impl ReplayHook for Selector<'_> {
+    fn before(&mut self, state: &State, batch: &RecordBatch, at: Offset, record: &MetadataRecord) {
+        self.0.before(state, batch, at, record);
+    }
+
+    fn after(&mut self, state: &State, batch: &RecordBatch) {
+        let Selector(narrator, selection) = self;
+        narrator.after(state, batch);
+        narrator
+            .take()
+            .into_iter()
+            .for_each(|it| selection.offer(it));
+    }
+}
+
 pub fn run(arguments: &Arguments) -> Outcome {
     let cluster = arguments.target.cluster("history")?;
-    let known = match stored(&cluster)? {
+    let known = match stored(&cluster, arguments)? {
         Some(known) => known,
-        None => in_log(&cluster)?,
+        None => in_log(&cluster, arguments)?,
     };
-    let mut selected = known
-        .changes
-        .iter()
-        .filter(|it| arguments.selects(it))
-        .peekable();
+    let mut selected = known.changes.iter();
     if arguments.json {
         let head = json!({"source": known.source, "knownSinceMs": known.since_ms});
         return output::print_json(head, "changes", selected);
     }
-    if selected.peek().is_none() {
+    if known.changes.is_empty() {
         complain!("No change matches.");
     }
     output::print(|out| {
@@ -107,18 +143,15 @@ impl Arguments {
 }
 
 /// Returns the history in the directory of the node, if there is one. The node need not be running.
-fn stored(cluster: &Cluster) -> Outcome<Option<Known>> {
+fn stored<'a>(cluster: &Cluster, arguments: &'a Arguments) -> Outcome<Option<Selection<'a>>> {
     let Some((_, identity)) = cluster.node.as_ref().filter(|it| it.1.is_controller) else {
         return Ok(None);
     };
     let controller = Layout::read(identity)?.controller(identity);
     let dir = metadata_directory(&controller.metadata_log_dir).join(history::DIRECTORY);
-    match history::read(&dir) {
-        Ok(changes) => Ok(Some(Known {
-            since_ms: changes.first().map(|change| change.origin.time_ms),
-            source: "controller",
-            changes,
-        })),
+    let mut selection = Selection::new(arguments, "controller");
+    match history::read_each(&dir, |change| selection.offer(change)) {
+        Ok(()) => Ok(Some(selection)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => {
             let remedy = match error.kind() {
@@ -133,15 +166,14 @@ fn stored(cluster: &Cluster) -> Outcome<Option<Known>> {
     }
 }
 
-fn in_log(cluster: &Cluster) -> Outcome<Known> {
-    let mut replica = cluster.read::<Narrator>(Start::Oldest)?;
-    let changes = replica.hook.take();
-    let first_ms = changes.first().map(|change| change.origin.time_ms);
-    Ok(Known {
-        since_ms: replica.snapshot_ms.or(first_ms),
-        source: LOG,
-        changes,
-    })
+fn in_log<'a>(cluster: &Cluster, arguments: &'a Arguments) -> Outcome<Selection<'a>> {
+    let new_hook = || Selector(Narrator::default(), Selection::new(arguments, LOG));
+    let replica = cluster.read_with(Start::Oldest, &new_hook)?;
+    let Selector(_, mut selection) = replica.hook;
+    selection.since_ms = replica.snapshot_ms.or(selection.since_ms);
+    // The changes of a transaction come only at its end.
+    selection.changes.sort_by_key(|it| it.origin.offset);
+    Ok(selection)
 }
 
 /// Parses the value of `--since` into milliseconds since 1970.

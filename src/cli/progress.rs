@@ -37,6 +37,12 @@ impl Bar {
         bar
     }
 
+    /// Shows a spinner during some work, which must print nothing.
+    pub fn during<T>(what: &'static str, work: impl FnOnce() -> T) -> T {
+        let _bar = Bar::spinner(what);
+        work()
+    }
+
     /// Shows a text after the bar.
     pub fn describe(&self, text: String) {
         if self.began.elapsed() > DELAY {

@@ -232,8 +232,16 @@ impl Cluster {
     }
 
     pub fn try_read<H: ReplayHook + Default>(&self, start: Start) -> Result<Replica<H>, ReadError> {
+        self.read_with(start, &H::default)
+    }
+
+    pub fn read_with<H: ReplayHook>(
+        &self,
+        start: Start,
+        new_hook: &dyn Fn() -> H,
+    ) -> Result<Replica<H>, ReadError> {
         let bar = Bar::new("Reading the metadata");
-        Replica::read(&self.target, start, &|part| bar.set(part))
+        Replica::read_with(&self.target, start, &|part| bar.set(part), new_hook)
     }
 
     pub fn options(&self) -> metadata::Options {

@@ -4,13 +4,17 @@
 use std::{
     borrow::Cow,
     fs::{self, File, Permissions},
-    io::{self, ErrorKind, Read, Write},
-    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    io::{self, BufRead, BufReader, ErrorKind, Read, Write},
+    os::unix::fs::{FileTypeExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
 use encoding_rs::{Encoding, UTF_8};
 use kraftd_base::properties;
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    fs::{Mode, OFlags, fcntl_setfl},
+};
 use serde::de::DeserializeOwned;
 
 /// The largest files of this kind, truststores with all public authorities, have about 250 KB.
@@ -138,11 +142,10 @@ pub fn list(dir: &Path) -> Vec<PathBuf> {
 }
 
 pub(crate) fn read_at_most(path: &Path, max_bytes: u64, kind: &str) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?
-        .take(max_bytes + 1)
-        .read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > max_bytes {
+    let (file, mut bytes) = (open(path)?, Vec::new());
+    // Pipes and devices have no size, so their bytes must be counted.
+    let size = file.get_ref().metadata()?.len();
+    if size > max_bytes || file.take(max_bytes + 1).read_to_end(&mut bytes)? as u64 > max_bytes {
         let cause = format!(
             "it is larger than {} MiB, the limit for {kind}",
             max_bytes >> 20
@@ -150,6 +153,28 @@ pub(crate) fn read_at_most(path: &Path, max_bytes: u64, kind: &str) -> io::Resul
         return Err(io::Error::new(ErrorKind::FileTooLarge, cause));
     }
     Ok(bytes)
+}
+
+/// Opens a file. [`File::open`] would wait for ever if it is a named pipe without a writer.
+pub(crate) fn open(path: &Path) -> io::Result<BufReader<File>> {
+    const WAIT: Timespec = Timespec {
+        tv_sec: 1,
+        tv_nsec: 0,
+    };
+    if !fs::metadata(path)?.file_type().is_fifo() {
+        return File::open(path).map(BufReader::new);
+    }
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
+    let mut pipe = BufReader::new(File::from(rustix::fs::open(path, flags, Mode::empty())?));
+    poll(
+        &mut [PollFd::new(pipe.get_ref(), PollFlags::IN)],
+        Some(&WAIT),
+    )?;
+    fcntl_setfl(pipe.get_ref(), OFlags::empty())?;
+    match pipe.fill_buf()? {
+        [] => Err(invalid("it is a pipe, and no program writes to it")),
+        _ => Ok(pipe),
+    }
 }
 
 #[cfg(test)]
@@ -222,6 +247,39 @@ mod tests {
                 assert_eq!(outcome(read, file.replace('~', MARK)), expected, "{file}");
             }
         }
+    }
+
+    #[test]
+    fn a_named_pipe_is_read_only_if_a_program_writes_to_it() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("pipe");
+        rustix::fs::mkfifoat(rustix::fs::CWD, &path, Mode::RWXU).expect("a pipe");
+        let error = read_text(&path).expect_err("no writer");
+        assert_eq!(
+            error.to_string(),
+            "it is a pipe, and no program writes to it"
+        );
+        let mut writer = File::options()
+            .read(true)
+            .write(true)
+            .open(&path)
+            .expect("opens");
+        // This writer is slower than the wait for one.
+        let writer = std::thread::spawn(move || {
+            std::thread::sleep(std::time::Duration::from_millis(1_500));
+            writer.write_all(b"a=b")
+        });
+        assert_eq!(read_text(&path).expect("its text"), "a=b");
+        assert!(matches!(writer.join(), Ok(Ok(()))));
+    }
+
+    /// This file has no blocks. To read it would take a terabyte of memory.
+    #[test]
+    fn a_file_above_its_limit_is_not_read() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        file.as_file().set_len((1 << 40) + 1).expect("grows");
+        let error = read_at_most(file.path(), 1 << 40, "a plan").expect_err("too large");
+        assert!(error.to_string().ends_with("the limit for a plan"));
     }
 
     #[test]

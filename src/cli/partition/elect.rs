@@ -21,7 +21,7 @@ use kraftd::{
     words::{brokers, counted},
 };
 
-use crate::cli::{broker_ids, target};
+use crate::cli::{broker_ids, progress::Bar, target};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -108,7 +108,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
     }
     let (chosen, elections): (Vec<(TopicIdPartition, NodeId)>, Vec<Election>) =
         elections.into_iter().unzip();
-    elections::hold(&mut replica.leader, &elections)?;
+    let bar = Bar::new("Electing leaders");
+    elections::hold(&mut replica.leader, &elections, &|part| bar.set(part))?;
+    drop(bar);
     cluster.refresh(&mut replica, &|| false)?;
     let topics = &replica.state().topics;
     let failed = chosen

@@ -19,7 +19,7 @@ use kraftd::{
     recover::{Situation, carry_out, chosen, controller_of, partitions},
 };
 
-use super::storage::format::cluster_id;
+use super::{progress::Bar, storage::format::cluster_id};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -60,7 +60,9 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let own = identity.metadata_log_dir.as_path();
     let copies = arguments.copies.iter().map(PathBuf::as_path);
     let dirs: Vec<&Path> = [own].into_iter().chain(copies).collect();
-    let found: Vec<_> = dirs.iter().map(|dir| Survivor::read(dir)).collect();
+    let found: Vec<_> = Bar::during("Reading the logs", || {
+        dirs.iter().map(|dir| Survivor::read(dir)).collect()
+    });
     for (dir, found) in dirs.iter().zip(&found) {
         say!("{}", report::directory(dir, found, now_ms));
     }
@@ -85,15 +87,19 @@ pub fn run(arguments: &Arguments) -> Outcome {
         }
         None => recommended,
     };
+    let bar = Bar::spinner("Replaying the metadata");
     let plan = partitions::plan(situation, &listings, now_ms)?;
     let outlook = outlook::describe(situation, &listings, &plan)
         + &outlook::missing_user(situation).unwrap_or_default();
+    drop(bar);
     if arguments.accept_loss_from.is_none() {
         say!("{}", instructions::choice(arguments, &histories, &outlook));
         return Ok(());
     }
     let is_exact_copy = situation.is_exact_copy(&plan);
-    let done = carry_out(file, arguments.id_offset, &node, situation, plan, now_ms)?;
+    let done = Bar::during("Writing the new log", || {
+        carry_out(file, arguments.id_offset, &node, situation, plan, now_ms)
+    })?;
     let situation = Situation::new(&done.controller, &logs, situation.best, new_id);
     let next_steps = match is_exact_copy {
         true => instructions::after_import(&situation),

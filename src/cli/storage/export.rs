@@ -18,6 +18,8 @@ use kraftd::{
     words::shell_word,
 };
 
+use crate::cli::progress::Bar;
+
 /// What an export has done, in words.
 pub struct Report {
     pub summary: String,
@@ -30,7 +32,7 @@ pub fn run(file: &Path) -> Outcome {
     if let Some(advice) = advice_for_owner(&identity.metadata_log_dir) {
         return fail!("Nothing was changed. {advice}");
     }
-    let report = convert(&identity)?;
+    let report = Bar::during("Exporting the log", || convert(&identity))?;
     say!(
         "{}\nStart the Java controller with {}.",
         report.summary,

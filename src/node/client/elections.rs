@@ -23,19 +23,23 @@ pub struct Election {
     pub new_order: Option<Vec<NodeId>>,
 }
 
-/// Holds the elections. A partition in which no replica can lead stays as it is.
-pub fn hold(leader: &mut RemoteLog, elections: &[Election]) -> Result<(), RequestError> {
-    let topics = elections.chunk_by(|one, next| one.topic == next.topic);
-    for batch in topics.flat_map(|topic| topic.chunks(BATCH)) {
+/// Holds the elections. A partition in which no replica can lead stays as it is. `progress` is told which part is done.
+pub fn hold(
+    leader: &mut RemoteLog,
+    elections: &[Election],
+    progress: &dyn Fn(f64),
+) -> Result<(), RequestError> {
+    for (number, batch) in elections.chunks(BATCH).enumerate() {
+        progress((number * BATCH) as f64 / elections.len() as f64);
         reorder(leader, batch)?;
-        let partitions = TopicPartitions {
-            topic: batch[0].topic.clone(),
-            partitions: batch.iter().map(|it| it.partition).collect(),
+        let topics = by_topic(batch).map(|topic| TopicPartitions {
+            topic: topic[0].topic.clone(),
+            partitions: topic.iter().map(|it| it.partition).collect(),
             ..Default::default()
-        };
+        });
         let request = ElectLeadersRequest {
             election_type: UNCLEAN,
-            topic_partitions: Some(vec![partitions]),
+            topic_partitions: Some(topics.collect()),
             ..Default::default()
         };
         check(leader.call(request, 2)?.error_code)?;
@@ -43,7 +47,10 @@ pub fn hold(leader: &mut RemoteLog, elections: &[Election]) -> Result<(), Reques
     Ok(())
 }
 
-/// The elections are all of one topic.
+fn by_topic(elections: &[Election]) -> impl Iterator<Item = &[Election]> {
+    elections.chunk_by(|one, next| one.topic == next.topic)
+}
+
 fn reorder(leader: &mut RemoteLog, elections: &[Election]) -> Result<(), RequestError> {
     let partition = |it: &Election| {
         Some(ReassignablePartition {
@@ -52,28 +59,30 @@ fn reorder(leader: &mut RemoteLog, elections: &[Election]) -> Result<(), Request
             ..Default::default()
         })
     };
-    let topic = ReassignableTopic {
-        name: elections[0].topic.clone(),
-        partitions: elections.iter().filter_map(partition).collect(),
+    let topics = by_topic(elections).map(|topic| ReassignableTopic {
+        name: topic[0].topic.clone(),
+        partitions: topic.iter().filter_map(partition).collect(),
         ..Default::default()
-    };
-    if topic.partitions.is_empty() {
+    });
+    let topics = Vec::from_iter(topics.filter(|it| !it.partitions.is_empty()));
+    if topics.is_empty() {
         return Ok(());
     }
     let request = AlterPartitionReassignmentsRequest {
-        topics: vec![topic],
+        topics,
         ..Default::default()
     };
     let response = leader.call(request, 0)?;
     check(response.error_code)?;
-    let mut results = response.responses.into_iter().flat_map(|it| it.partitions);
-    match results.find(|it| !it.error_code.is_ok()) {
+    let topics = response.responses.iter();
+    let mut results = topics.flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
+    match results.find(|(_, it)| !it.error_code.is_ok()) {
         None => Ok(()),
-        Some(result) => Err(RequestError::refused(
+        Some((topic, result)) => Err(RequestError::refused(
             result.error_code,
             format!(
                 "Cannot put the chosen replica of {}-{} first: {}",
-                elections[0].topic,
+                topic.name,
                 result.partition_index,
                 result
                     .error_message

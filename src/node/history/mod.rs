@@ -8,4 +8,4 @@ mod recorder;
 mod store;
 
 pub use recorder::Recorder;
-pub use store::{DIRECTORY, MAX_BYTES, read};
+pub use store::{DIRECTORY, MAX_BYTES, read_each};

@@ -155,16 +155,15 @@ fn read_segment(path: &Path) -> io::Result<Vec<Change>> {
     Ok(lines.flat_map(serde_json::from_slice).collect())
 }
 
-/// Returns the stored changes, oldest first. The node may be running.
-pub fn read(dir: &Path) -> io::Result<Vec<Change>> {
-    let mut changes = Vec::new();
+/// Calls `take` with the stored changes, oldest first. The node may be running.
+pub fn read_each(dir: &Path, mut take: impl FnMut(Change)) -> io::Result<()> {
     for (_, path) in segments(dir)? {
         match read_segment(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            read => changes.extend(read?),
+            read => read?.into_iter().for_each(&mut take),
         }
     }
-    Ok(changes)
+    Ok(())
 }
 
 #[cfg(test)]
@@ -188,8 +187,9 @@ mod tests {
     }
 
     fn offsets(dir: &Path) -> Vec<i64> {
-        let changes = read(dir).expect("a history").into_iter();
-        changes.map(|change| change.origin.offset.0).collect()
+        let mut offsets = Vec::new();
+        read_each(dir, |change| offsets.push(change.origin.offset.0)).expect("a history");
+        offsets
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::{
     collections::BTreeMap,
     ffi::OsStr,
     fs::{self, File, OpenOptions, Permissions},
-    io::{self, BufWriter, Read, Write},
+    io::{self, BufReader, BufWriter, Read, Write},
     os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
 };
@@ -26,6 +26,7 @@ use super::{
     LogError, directory,
     durable::{self, OWNER_ONLY},
 };
+use crate::files;
 
 const SUFFIX: &str = ".checkpoint";
 const PART_SUFFIX: &str = ".checkpoint.part";
@@ -307,7 +308,7 @@ fn open(path: &Path, id: OffsetAndEpoch) -> Result<File, LogError> {
 /// Iterates over the batches of a snapshot, and checks each of them.
 pub struct Batches {
     path: PathBuf,
-    reader: File,
+    reader: BufReader<File>,
     /// Bytes that have been read, but not yet split into batches.
     pending: Bytes,
     ended: bool,
@@ -321,7 +322,7 @@ pub fn check(dir: &Path, id: OffsetAndEpoch) -> Result<(), LogError> {
 /// Opens a snapshot for loading.
 pub fn batches(dir: &Path, id: OffsetAndEpoch) -> Result<Batches, LogError> {
     let path = path(dir, id);
-    open(&path, id).map(|file| Batches::new(path, file))
+    open(&path, id).map(|file| Batches::new(path, BufReader::new(file)))
 }
 
 /// Opens a completely fetched snapshot, before [`finish`] gives it its final name.
@@ -331,12 +332,12 @@ pub(crate) fn fetched_batches(dir: &Path, id: OffsetAndEpoch) -> Result<Batches,
 
 /// Opens any file that has the format of a snapshot.
 pub fn batches_of(path: &Path) -> Result<Batches, LogError> {
-    let file = File::open(path).map_err(LogError::io("cannot open", path))?;
+    let file = files::open(path).map_err(LogError::io("cannot open", path))?;
     Ok(Batches::new(path.to_owned(), file))
 }
 
 impl Batches {
-    fn new(path: PathBuf, reader: File) -> Batches {
+    fn new(path: PathBuf, reader: BufReader<File>) -> Batches {
         Batches {
             path,
             reader,

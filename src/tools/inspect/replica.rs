@@ -91,6 +91,18 @@ pub struct Replica<H> {
 impl<H: ReplayHook + Default> Replica<H> {
     /// Copies the metadata. It begins again if the leader changes, or deletes what is being read.
     pub fn read(target: &Target, start: Start, progress: Progress) -> Result<Self, ReadError> {
+        Replica::read_with(target, start, progress, &H::default)
+    }
+}
+
+impl<H: ReplayHook> Replica<H> {
+    /// Like [`Replica::read`]. Each attempt begins with a `new_hook`.
+    pub fn read_with(
+        target: &Target,
+        start: Start,
+        progress: Progress,
+        new_hook: &dyn Fn() -> H,
+    ) -> Result<Self, ReadError> {
         let mut first_failure = None;
         loop {
             let (error, may_pass) = match target.leader() {
@@ -98,7 +110,7 @@ impl<H: ReplayHook + Default> Replica<H> {
                     let is_election = error.code == ErrorCode::LEADER_NOT_AVAILABLE;
                     (error.into(), is_election)
                 }
-                Ok(leader) => match Replica::read_from(leader, start, progress) {
+                Ok(leader) => match Replica::read_from(leader, start, progress, new_hook()) {
                     Ok(replica) => return Ok(replica),
                     Err(error @ (ReadError::Unreadable(_) | ReadError::NoVersion)) => {
                         (error, false)
@@ -135,6 +147,7 @@ impl<H: ReplayHook + Default> Replica<H> {
         mut leader: RemoteLog,
         start: Start,
         progress: Progress,
+        hook: H,
     ) -> Result<Self, ReadError> {
         let snapshot = match start {
             Start::Newest => leader.seek_newest()?,
@@ -146,9 +159,9 @@ impl<H: ReplayHook + Default> Replica<H> {
             leader,
             snapshot_ms: content.as_ref().map(|it| it.last_contained_log_timestamp),
             content: content.unwrap_or_default(),
-            hook: H::default(),
+            hook,
         };
-        replica.content.state.topics.postpone_indexes();
+        replica.content.state.postpone_indexes();
         let done = if snapshot.is_some() { 0.8 } else { 0.0 };
         replica.catch_up(&mut |_, part| progress(done + part * (1.0 - done)))?;
         Ok(replica)

@@ -199,6 +199,14 @@ fn the_output_of_config_has_the_settings_of_its_input() {
     }
 }
 
+#[test]
+fn a_log_file_is_no_configuration() {
+    let log = ConfigFile::utf_8("[2027-01-05 10:00:00,000] INFO Kafka Server started\n");
+    let output = log.run(&["config"]);
+    assert!(text(&output.stderr).contains("sets none of Kafka's keys"));
+    assert_eq!((output.status.code(), output.stdout.len()), (Some(1), 0));
+}
+
 /// The output of `kraftd config` is a valid file with the same configuration.
 #[test]
 fn the_effective_configuration_is_a_valid_file() {
