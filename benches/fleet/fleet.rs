@@ -43,7 +43,7 @@ const BATCH: usize = 500;
 type Processes = BTreeMap<NodeId, (Rc<Broker>, JoinHandle<()>)>;
 
 pub struct Fleet {
-    cluster: Cluster,
+    pub cluster: Cluster,
     pub world: Rc<World>,
     brokers: Rc<RefCell<Processes>>,
     /// The processor time of the controllers that were killed.
@@ -53,7 +53,7 @@ pub struct Fleet {
 impl Fleet {
     /// The brokers do not fetch yet. Otherwise this would mostly copy the log a thousand times.
     pub async fn start(kind: Kind, shape: Shape) -> Fleet {
-        let cluster = Cluster::start(&settings(kind, shape));
+        let cluster = Cluster::start(&settings(kind, shape, 3));
         let world = Rc::new(World::of(&cluster));
         spawn_local(world.clone().follow());
         let fleet = Fleet {
@@ -239,8 +239,8 @@ impl Fleet {
     }
 }
 
-fn settings(kind: Kind, shape: Shape) -> Settings {
-    let mut settings = Settings::new(kind, 3, 0)
+pub fn settings(kind: Kind, shape: Shape, voters: usize) -> Settings {
+    let mut settings = Settings::new(kind, voters, 0)
         .with("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .with("super.users=User:ANONYMOUS")
         .with("kraftd.fence.dead.brokers=true");

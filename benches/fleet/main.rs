@@ -5,6 +5,8 @@
 //! - `memory`: 100,000 topics.
 //! - `requests`: the largest requests on 200,000 topics while a rack is down, for kraftd alone.
 //! - `growth`: the same day with ten times the brokers, topics or ACLs, for kraftd alone.
+//! - `costs`: each request and each command with 20,000 and 200,000 topics, and five times as many ACLs, for kraftd alone.
+//! - `start`: the start of one voter with a million ACLs.
 //!
 //! The word `alone` leaves out Java. `KRAFTD_OTHER_BUILD=PROGRAM` adds another build of kraftd.
 
@@ -13,16 +15,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use kraftd::{controller::apis::served_versions, protocol::NodeId};
+use kraftd::{
+    controller::apis::served_versions,
+    protocol::{NodeId, api::Response},
+};
 use tokio::{runtime, task::LocalSet, time::sleep};
 
 use self::{
     broker::RACKS,
     fleet::{FIRST_BROKER, Fleet},
-    support::{Kind, kafka, machine, other_build, peak_resident_kib, process, resident_kib},
+    support::{
+        Kind, cluster::Cluster, first_commit, kafka, machine, other_build, peak_resident_kib,
+        process, resident_kib,
+    },
 };
 
 mod broker;
+mod costs;
 mod fetcher;
 mod fleet;
 mod large_requests;
@@ -95,6 +104,12 @@ const LARGEST: Shape = Shape {
     acls: 100_000,
     ..LARGE
 };
+const MANY_ACLS: Shape = Shape {
+    brokers: 0,
+    topics: 0,
+    acls: 1_000_000,
+    tls: false,
+};
 /// The rolling restart ends after this many brokers.
 const ROLLED_BROKERS: usize = 3;
 /// The pause after an event. It is longer than a session, so a broker that the event has cut off is fenced by then.
@@ -134,6 +149,12 @@ fn main() {
     if is_wanted("requests") {
         compare(&[("kraftd", Kind::Kraftd, LARGEST)], requests);
     }
+    if is_wanted("costs") {
+        costs::print();
+    }
+    if is_wanted("start") {
+        compare(&contenders(MANY_ACLS), start);
+    }
     if is_wanted("growth") {
         compare(
             &TENFOLD.map(|(name, shape)| (name, Kind::Kraftd, shape)),
@@ -146,11 +167,7 @@ fn main() {
 fn compare(contenders: &[(&str, Kind, Shape)], measure: impl AsyncFn(Kind, Shape) -> Figures) {
     let columns = Vec::from_iter(contenders.iter().map(|(name, kind, shape)| {
         eprintln!("{name}: {shape:?}");
-        let runtime = runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .expect("a runtime");
-        LocalSet::new().block_on(&runtime, measure(*kind, *shape)).0
+        block_on(measure(*kind, *shape)).0
     }));
     let names = contenders
         .iter()
@@ -170,6 +187,11 @@ fn compare(contenders: &[(&str, Kind, Shape)], measure: impl AsyncFn(Kind, Shape
             });
         println!("{name:<64}{}", String::from_iter(cells));
     }
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> T {
+    let runtime = runtime::Builder::new_current_thread().enable_all().build();
+    LocalSet::new().block_on(&runtime.expect("a runtime"), work)
 }
 
 async fn day(kind: Kind, shape: Shape) -> Figures {
@@ -258,7 +280,8 @@ async fn memory(kind: Kind, shape: Shape) -> Figures {
             .args(words.split(' '))
             .arg("--bootstrap-controller")
             .arg(fleet.world.voters[&leader].to_string());
-        let (peak_kib, time) = usage::of_command(command).await;
+        let (peak_kib, time, status) = usage::of_command(command).await;
+        assert!(status.success(), "{words}: {status}");
         figures.time(&format!("kraftd {words}"), time);
         figures.memory("  its memory", peak_kib);
     }
@@ -267,7 +290,7 @@ async fn memory(kind: Kind, shape: Shape) -> Figures {
 
 /// The brokers do not fetch here, because they would keep the cores busy with the records of these requests.
 async fn requests(kind: Kind, shape: Shape) -> Figures {
-    let requests = large_requests::all(shape.topics);
+    let requests = large_requests::all(0..shape.topics);
     let (mut fleet, mut figures) = (Fleet::start(kind, shape).await, Figures::default());
     let (world, first_epoch) = (fleet.world.clone(), fleet.world.end.get().epoch);
     fleet.kill_brokers(&shape.rack());
@@ -317,6 +340,37 @@ async fn requests(kind: Kind, shape: Shape) -> Figures {
         "live brokers fenced",
         world.live_brokers_fenced.get().into(),
     );
+    figures
+}
+
+/// Times starts from the newest snapshot and the log after it.
+async fn start(kind: Kind, shape: Shape) -> Figures {
+    const STARTS: usize = 3;
+    let mut settings = fleet::settings(kind, shape, 1);
+    // Java's default heap is too small.
+    settings.controller_jvm = &["-Xmx4G", "-Xms4G", "-XX:+UseG1GC"];
+    let (mut cluster, mut figures) = (Cluster::start(&settings), Figures::default());
+    let voter = &mut cluster.controllers[0];
+    first_commit(&[voter.port]);
+    let mut client = voter.connect().expect("a connection");
+    for numbers in Vec::from_iter(0..shape.acls).chunks(5_000) {
+        let created = client.exchange(3, &fleet::create_acls(numbers));
+        let is_created =
+            |it| matches!(it, Response::CreateAcls(it) if it.results[0].error_code.is_ok());
+        assert!(created.is_ok_and(is_created));
+    }
+    sleep(REST).await;
+    let mut times = [(); STARTS].map(|()| {
+        voter.kill();
+        let began = Instant::now();
+        voter.start();
+        first_commit(&[voter.port]);
+        began.elapsed()
+    });
+    times.sort();
+    figures.time("start to the first commit, median", times[STARTS / 2]);
+    let pid = voter.process().child().id();
+    figures.memory("peak memory", peak_resident_kib(pid).expect("it runs"));
     figures
 }
 

@@ -3,7 +3,7 @@
 use std::{
     fs,
     net::SocketAddr,
-    process::{Command, Stdio},
+    process::{Command, ExitStatus, Stdio},
     sync::mpsc,
     time::{Duration, Instant},
 };
@@ -42,19 +42,15 @@ pub async fn live_heap_bytes(java_pid: u32) -> f64 {
         .expect("a total")
 }
 
-/// Runs a command, and returns the peak of its resident memory in KiB, and its time.
-pub async fn of_command(mut command: Command) -> (u64, Duration) {
+/// Runs a command, and returns the peak of its resident memory in KiB, its time, and how it has ended.
+pub async fn of_command(mut command: Command) -> (u64, Duration, ExitStatus) {
     let (began, mut peak_kib) = (Instant::now(), 0);
     let mut child = command.stdout(Stdio::null()).spawn().expect("starts");
     while child.try_wait().expect("a child").is_none() {
         peak_kib = peak_resident_kib(child.id()).unwrap_or(peak_kib);
         sleep(Duration::from_millis(5)).await;
     }
-    assert!(
-        child.wait().expect("a child").success(),
-        "{command:?} failed"
-    );
-    (peak_kib, began.elapsed())
+    (peak_kib, began.elapsed(), child.wait().expect("a child"))
 }
 
 /// Returns the longest time that a controller has needed for a trivial request during some work.
@@ -65,7 +61,9 @@ pub async fn longest_stall(controller: SocketAddr, work: impl Future<Output = ()
             Client::connect(controller.port()).expect("a connection"),
             Duration::ZERO,
         );
-        while done.recv_timeout(Duration::from_millis(5)) == Err(mpsc::RecvTimeoutError::Timeout) {
+        while longest.is_zero()
+            || done.recv_timeout(Duration::from_millis(1)) == Err(mpsc::RecvTimeoutError::Timeout)
+        {
             let began = Instant::now();
             client
                 .call(0, ApiVersionsRequest::default())
