@@ -5,7 +5,7 @@
 //! - `memory`: 100,000 topics.
 //! - `requests`: the largest requests on 200,000 topics while a rack is down, for kraftd alone.
 //! - `growth`: the same day with ten times the brokers, topics or ACLs, for kraftd alone.
-//! - `costs`: each request and each command with 20,000 and 200,000 topics, and five times as many ACLs, for kraftd alone.
+//! - `costs`: each request and command at 20,000 and 200,000 topics, with five ACLs each, for kraftd alone.
 //! - `start`: the start of one voter with a million ACLs.
 //!
 //! The word `alone` leaves out Java. `KRAFTD_OTHER_BUILD=PROGRAM` adds another build of kraftd.

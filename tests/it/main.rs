@@ -11,7 +11,7 @@ mod cli {
     mod elect;
     pub mod folder;
     pub mod home;
-    mod inspect;
+    pub mod inspect;
     mod install_scripts;
     mod launcher;
     mod manual;

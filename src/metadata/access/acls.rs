@@ -101,8 +101,8 @@ impl Acls {
         }
     }
 
-    /// Adds the entries of a snapshot. A tree is built several times as fast from sorted entries, because each insertion
-    /// finds its path in the processor's cache.
+    /// Adds the entries of a snapshot. A tree is built several times as fast from sorted entries, because each
+    /// insertion finds its path in the processor's cache.
     pub(crate) fn load(&mut self, entries: Vec<Entry>) {
         let mut by_id = Vec::from_iter(entries.iter().map(|(acl, id)| (*id, acl.clone())));
         by_id.sort_unstable_by_key(|(id, _)| u128::from_be_bytes(id.0));

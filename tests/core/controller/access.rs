@@ -368,6 +368,10 @@ fn a_large_read_shows_only_what_acls_allow() {
             allows_without_acl: true,
         }));
     });
+    let active = quorum.active();
+    quorum.run_until("the ACLs are read", |it| {
+        it.node(active).has_caught_up().then_some(())
+    });
     quorum.call(3, creation(&["DENY User:* * DESCRIBE_CONFIGS TOPIC t7.."]));
     let names = Vec::from_iter((0..100).map(|it| format!("t{it}")));
     let Response::DescribeConfigs(response) = quorum.call(4, describe_topics(&names)) else {

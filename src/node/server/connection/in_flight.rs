@@ -107,7 +107,7 @@ impl InFlightBytes {
         self.used() >= self.0.limit || is_awaited(&self.0.requests) || is_awaited(&self.0.responses)
     }
 
-    /// A read waits only for other responses. If it waited for requests, those of waiting reads could block it for ever.
+    /// A read waits only for other responses. The requests of waiting reads could otherwise block it for ever.
     fn has_room(&self, direction: Direction) -> bool {
         match direction {
             Direction::Request => self.used() < self.0.limit,
