@@ -240,9 +240,7 @@ fn records_for(
         let mut first = configs::elr_safety_records(state, cx.options);
         first.append(&mut records);
         records = first;
-        if !state.features.is_elr_enabled()
-            && state.topics.with_eligible_replicas().next().is_some()
-        {
+        if !state.features.is_elr_enabled() && state.topics.has_eligible_replicas() {
             // Replicas that were eligible when the feature was turned off may have missed messages since then.
             records.push(eligibility::clear(String::new()));
             eligibility::keep_what_holds(state, &mut records, |_, _| false);

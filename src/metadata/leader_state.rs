@@ -86,8 +86,9 @@ impl LeaderState {
         self.notes.forget_reports(id);
     }
 
-    /// Forgets the minimums of deleted topics, outdated notes, and the state of a maintenance that may have ended.
+    /// Forgets the minimums of deleted topics, and outdated notes.
     pub(super) fn forget_outdated(&mut self, state: &State) {
+        // No check replaces this old state after the last maintenance has ended.
         self.without_hand_overs = None;
         self.minimums.forget_deleted(state);
         self.notes.forget_outdated(state);

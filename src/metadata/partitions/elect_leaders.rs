@@ -4,7 +4,10 @@
 use kraftd_protocol::{ErrorCode, messages::elect_leaders::*, records::PartitionChangeRecord};
 
 use super::{Partition, election::Election, partition_change::Changes};
-use crate::{ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State, topics::TopicIdPartition};
+use crate::{
+    ApiError, Cx, MAX_RECORDS_PER_USER_OP, Outcome, State,
+    topics::{Mark, TopicIdPartition},
+};
 
 /// Converts the election type of a request (`org.apache.kafka.common.ElectionType`).
 fn election(code: i8) -> Option<Election> {
@@ -49,33 +52,26 @@ pub fn elect_leaders(
                 ..Default::default()
             })
             .collect(),
-        None => state
-            .topics
-            .iter()
-            .map(|(topic, topic_id)| {
-                let needed = state
-                    .topics
-                    .partitions(topic_id)
+        // As in Kafka, the response names every topic. But only those that may need an election are examined.
+        None => {
+            let may_need = state.topics.may_have(match election {
+                Election::Unclean => |_| Mark::Leaderless,
+                Election::Preferred | Election::Online => Mark::Imbalanced,
+            });
+            let results = state.topics.iter().map(|(topic, topic_id)| {
+                let partitions = may_need(topic_id).then(|| state.topics.keyed(topic_id));
+                let needed = partitions
+                    .into_iter()
+                    .flatten()
                     .filter(|(_, it)| is_needed(election, it));
-                let results = needed.map(|(partition_id, it)| {
-                    elect(
-                        partition_id,
-                        Ok((
-                            TopicIdPartition {
-                                topic_id,
-                                partition_id,
-                            },
-                            it,
-                        )),
-                    )
-                });
                 ReplicaElectionResult {
                     topic: topic.to_string(),
-                    partition_result: results.collect(),
+                    partition_result: needed.map(|it| elect(it.0.partition_id, Ok(it))).collect(),
                     ..Default::default()
                 }
-            })
-            .collect(),
+            });
+            results.collect()
+        }
     };
     if records.len() > MAX_RECORDS_PER_USER_OP {
         return Err(ApiError::excessive());

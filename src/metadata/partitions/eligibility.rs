@@ -15,7 +15,10 @@ use std::{collections::BTreeSet, sync::Arc};
 use kraftd_protocol::records::{ClearElrRecord, MetadataRecord, PartitionChangeRecord};
 
 use super::Partition;
-use crate::{State, topics::TopicIdPartition};
+use crate::{
+    State,
+    topics::{Mark, TopicIdPartition},
+};
 
 /// Returns the record that clears the eligible replicas of one topic, or of all topics if the name is empty.
 pub(crate) fn clear(topic_name: String) -> MetadataRecord {
@@ -39,32 +42,17 @@ pub(crate) fn keep_what_holds(
     });
     let cleared: BTreeSet<_> = cleared.collect();
     let topics = &state.topics;
-    let affected: Vec<TopicIdPartition> = if cleared.contains("") {
-        let eligible = topics.each(topics.with_eligible_replicas());
-        let led = eligible.filter(|(_, it)| it.leader.is_some());
-        topics
-            .without_leader()
-            .chain(led.map(|(key, _)| key))
-            .collect()
+    let affected: Vec<_> = if cleared.contains("") {
+        topics.marked(Mark::HasElr).collect()
     } else {
-        let of_topic = |topic_id| {
-            topics
-                .partitions(topic_id)
-                .map(move |(partition_id, _)| TopicIdPartition {
-                    topic_id,
-                    partition_id,
-                })
-        };
         let ids = cleared.iter().filter_map(|name| topics.id(name));
-        ids.flat_map(of_topic).collect()
+        ids.flat_map(|id| topics.keyed(id)).collect()
     };
-    let kept = topics
-        .each(affected.into_iter())
-        .filter(|(key, partition)| {
-            let is_unaffected = |name: &Arc<str>| acknowledges_as_before(name, partition);
-            partition.leader.is_none()
-                || !partition.elr.is_empty() && topics.name(key.topic_id).is_some_and(is_unaffected)
-        });
+    let kept = affected.into_iter().filter(|(key, partition)| {
+        let is_unaffected = |name: &Arc<str>| acknowledges_as_before(name, partition);
+        partition.leader.is_none()
+            || !partition.elr.is_empty() && topics.name(key.topic_id).is_some_and(is_unaffected)
+    });
     records.extend(kept.filter_map(|(key, partition)| restore(key, &partition)));
 }
 

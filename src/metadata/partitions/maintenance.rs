@@ -53,7 +53,7 @@ impl State {
         })
     }
 
-    /// Returns true if the changes since a state without partitions to hand over have certainly not added one.
+    /// `earlier` had no partition to hand over. Returns true if this state certainly has none either.
     fn has_no_hand_over_since(&self, earlier: &State) -> bool {
         let requests = self.operator_requests();
         let is_due = |partition: Partition| {

@@ -127,9 +127,11 @@ impl Chunk {
                 .containing(broker)
                 .filter(is_marked)
                 .fold(0, add),
-            Mark::InElr(_) | Mark::LedBy(_) | Mark::Leaderless | Mark::Reassigning => {
-                (0..self.end()).filter(is_marked).fold(0, add)
-            }
+            Mark::InElr(_)
+            | Mark::HasElr
+            | Mark::LedBy(_)
+            | Mark::Leaderless
+            | Mark::Reassigning => (0..self.end()).filter(is_marked).fold(0, add),
         };
         iter::from_fn(move || {
             let index = (bits != 0).then_some(bits.trailing_zeros())?;

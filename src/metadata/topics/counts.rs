@@ -126,6 +126,7 @@ impl Counts {
                 Mark::InIsr(_)
                 | Mark::OutOfSync(_)
                 | Mark::InElr(_)
+                | Mark::HasElr
                 | Mark::LeaderlessOn(_)
                 | Mark::Unreported(_) => {}
             }

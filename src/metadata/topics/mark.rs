@@ -13,6 +13,8 @@ pub enum Mark {
     /// The broker has a replica that is not in the ISR.
     OutOfSync(NodeId),
     InElr(NodeId),
+    /// The partition has eligible replicas, or last known ones.
+    HasElr,
     LedBy(NodeId),
     Leaderless,
     /// The partition has no leader, and the broker has a replica.
@@ -35,6 +37,7 @@ impl Mark {
                 partition.replicas.contains(&broker) && !partition.isr.contains(&broker)
             }
             Mark::InElr(broker) => partition.elr.contains(&broker),
+            Mark::HasElr => !partition.elr.is_empty() || !partition.last_known_elr.is_empty(),
             Mark::LedBy(broker) => partition.leader == Some(broker),
             Mark::Leaderless => partition.leader.is_none(),
             Mark::LeaderlessOn(broker) => replicas_if_leaderless(partition).contains(&broker),
@@ -58,10 +61,12 @@ impl Mark {
             }
         };
         let leader = |it: &Partition| it.leader.map_or(Mark::Leaderless, Mark::LedBy);
-        let reassigning = |it: &Partition| it.is_reassigning().then_some(Mark::Reassigning);
         compare(before.map(leader), Some(leader(after)));
         compare(before.and_then(imbalanced), imbalanced(after));
-        compare(before.and_then(reassigning), reassigning(after));
+        for mark in [Mark::Reassigning, Mark::HasElr] {
+            let if_on = |it: &Partition| mark.is_on(it).then_some(mark);
+            compare(before.and_then(if_on), if_on(after));
+        }
 
         let mut compare = |mark: fn(NodeId) -> Mark, before: &[NodeId], after: &[NodeId]| {
             for (ids, others, is_on) in [(after, before, true), (before, after, false)] {

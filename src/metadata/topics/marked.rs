@@ -62,6 +62,14 @@ impl Marked {
             .map(|(mark, _)| *mark)
     }
 
+    /// Returns a test whether a topic shares its entry with one that has a mark of this kind.
+    pub(super) fn may_have(&self, kind: fn(NodeId) -> Mark) -> impl Fn(Uuid) -> bool {
+        let prefixes = self.of_kind(kind).flat_map(|mark| &self.prefixes[&mark]);
+        let mut prefixes = Vec::from_iter(prefixes.copied());
+        prefixes.sort_unstable();
+        move |topic_id| prefixes.binary_search(&prefix_of(topic_id)).is_ok()
+    }
+
     /// Returns narrow ranges of ids that contain the topics with a mark, in order. Leaves out the ids before `first`.
     pub(crate) fn ranges(
         &self,

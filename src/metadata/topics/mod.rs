@@ -21,7 +21,6 @@ pub mod topic;
 pub mod topic_names;
 
 use std::{
-    collections::BTreeSet,
     iter,
     sync::{Arc, OnceLock},
 };
@@ -191,17 +190,8 @@ impl Topics {
     /// Returns all partitions with the names of their topics, ordered by name and number.
     pub fn by_name(&self) -> impl Iterator<Item = (&str, TopicIdPartition, Partition<'_>)> {
         self.iter().flat_map(move |(name, topic_id)| {
-            self.partitions(topic_id)
-                .map(move |(partition_id, partition)| {
-                    (
-                        &**name,
-                        TopicIdPartition {
-                            topic_id,
-                            partition_id,
-                        },
-                        partition,
-                    )
-                })
+            let partitions = self.keyed(topic_id);
+            partitions.map(move |(key, partition)| (&**name, key, partition))
         })
     }
 
@@ -216,21 +206,29 @@ impl Topics {
         self.indexes().metric_names.colliding(name)
     }
 
-    /// Returns the partitions with at least one eligible leader replica.
-    pub(crate) fn with_eligible_replicas(&self) -> impl Iterator<Item = TopicIdPartition> {
-        let marks = self.indexes().marked.of_kind(Mark::InElr);
-        let topics: BTreeSet<Uuid> = marks
-            .flat_map(|mark| self.candidates(mark, Uuid::ZERO))
-            .map(|(id, _)| *id)
-            .collect();
-        topics.into_iter().flat_map(|topic_id| {
-            let partitions = self.partitions(topic_id);
-            let eligible = partitions.filter(|(_, partition)| !partition.elr.is_empty());
-            eligible.map(move |(partition_id, _)| TopicIdPartition {
-                topic_id,
-                partition_id,
+    /// Returns whether any partition has an eligible leader replica.
+    pub(super) fn has_eligible_replicas(&self) -> bool {
+        self.indexes().marked.of_kind(Mark::InElr).next().is_some()
+    }
+
+    /// Returns the partitions of a topic with their keys.
+    pub(super) fn keyed(
+        &self,
+        topic_id: Uuid,
+    ) -> impl Iterator<Item = (TopicIdPartition, Partition<'_>)> {
+        self.partitions(topic_id)
+            .map(move |(partition_id, partition)| {
+                let key = TopicIdPartition {
+                    topic_id,
+                    partition_id,
+                };
+                (key, partition)
             })
-        })
+    }
+
+    /// Returns a quick test that is false for almost all topics without a mark of this kind, and true for the others.
+    pub(super) fn may_have(&self, kind: fn(NodeId) -> Mark) -> impl Fn(Uuid) -> bool {
+        self.indexes().marked.may_have(kind)
     }
 
     /// Returns the partitions of the topics that are new or have changed since an earlier state. The cost depends only
@@ -387,30 +385,24 @@ impl Topics {
     /// changes, the partition epoch increases (`ReplicationControlManager.removeTopicElrs`). Otherwise this
     /// controller and the partition leaders would disagree on it from then on.
     pub(super) fn replay_clear_elr(&mut self, record: &ClearElrRecord) -> Result<(), String> {
-        let topic_ids: Vec<Uuid> = match record.topic_name.as_str() {
-            "" => self.topics.keys().copied().collect(),
-            name => vec![
-                self.id(name)
-                    .ok_or_else(|| format!("there is no topic {name}"))?,
-            ],
-        };
-        for topic_id in topic_ids {
-            let partitions = self.partitions(topic_id);
-            let with_elr = partitions.filter(|(_, partition)| {
-                !partition.elr.is_empty() || !partition.last_known_elr.is_empty()
-            });
-            let with_elr: Vec<i32> = with_elr.map(|(partition_id, _)| partition_id).collect();
-            for partition_id in with_elr {
-                self.replay_partition_change(&PartitionChangeRecord {
-                    topic_id,
-                    partition_id,
-                    eligible_leader_replicas: Some(Vec::new()),
-                    last_known_elr: Some(Vec::new()),
-                    ..Default::default()
-                })?;
+        let with_elr: Vec<TopicIdPartition> = match record.topic_name.as_str() {
+            "" => self.with(Mark::HasElr).collect(),
+            name => {
+                let id = self.id(name);
+                let partitions = self.keyed(id.ok_or_else(|| format!("there is no topic {name}"))?);
+                let with_elr = partitions.filter(|(_, it)| Mark::HasElr.is_on(it));
+                with_elr.map(|(key, _)| key).collect()
             }
-        }
-        Ok(())
+        };
+        with_elr.into_iter().try_for_each(|key| {
+            self.replay_partition_change(&PartitionChangeRecord {
+                topic_id: key.topic_id,
+                partition_id: key.partition_id,
+                eligible_leader_replicas: Some(Vec::new()),
+                last_known_elr: Some(Vec::new()),
+                ..Default::default()
+            })
+        })
     }
 
     /// Removes a topic and returns its name.

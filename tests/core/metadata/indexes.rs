@@ -41,6 +41,7 @@ fn record() -> impl Strategy<Value = MetadataRecord> {
                 _ => PartitionChangeRecord {
                     topic_id,
                     partition_id,
+                    last_known_elr: Some(Vec::from_iter(isr.get(1).copied())),
                     isr: Some(isr),
                     leader,
                     ..Default::default()
@@ -59,7 +60,7 @@ proptest! {
         for record in &records {
             prop_assert_eq!(state.replay(Offset(0), record), late.replay(Offset(0), record));
         }
-        let kinds = [Mark::InIsr, Mark::OutOfSync, Mark::LedBy, Mark::Imbalanced, Mark::Unreported, Mark::LeaderlessOn, |_| Mark::Leaderless];
+        let kinds = [Mark::InIsr, Mark::OutOfSync, Mark::LedBy, Mark::Imbalanced, Mark::Unreported, Mark::LeaderlessOn, |_| Mark::Leaderless, |_| Mark::HasElr];
         for mark in kinds.into_iter().flat_map(|kind| [1, 2, 3].map(NodeId).map(kind)) {
             let scanned = state.topics.by_name().filter(|(_, _, it)| mark.is_on(it)).map(|(_, key, _)| key);
             prop_assert_eq!(Vec::from_iter(state.topics.with(mark)), Vec::from_iter(scanned));
