@@ -166,15 +166,17 @@ pub(crate) fn open(path: &Path) -> io::Result<BufReader<File>> {
     }
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
     let mut pipe = BufReader::new(File::from(rustix::fs::open(path, flags, Mode::empty())?));
-    poll(
-        &mut [PollFd::new(pipe.get_ref(), PollFlags::IN)],
-        Some(&WAIT),
-    )?;
+    // A writer shows itself by its bytes, or by closing the pipe.
+    let wait_for_writer =
+        |pipe: &File, wait: &Timespec| poll(&mut [PollFd::new(pipe, PollFlags::IN)], Some(wait));
+    wait_for_writer(pipe.get_ref(), &WAIT)?;
     fcntl_setfl(pipe.get_ref(), OFlags::empty())?;
-    match pipe.fill_buf()? {
-        [] => Err(invalid("it is a pipe, and no program writes to it")),
-        _ => Ok(pipe),
+    if pipe.fill_buf()?.is_empty() && wait_for_writer(pipe.get_ref(), &Timespec::default())? == 0 {
+        return Err(invalid(
+            "it is a pipe, and no program has opened it within a second. Start that program first",
+        ));
     }
+    Ok(pipe)
 }
 
 #[cfg(test)]
@@ -255,10 +257,7 @@ mod tests {
         let path = folder.path().join("pipe");
         rustix::fs::mkfifoat(rustix::fs::CWD, &path, Mode::RWXU).expect("a pipe");
         let error = read_text(&path).expect_err("no writer");
-        assert_eq!(
-            error.to_string(),
-            "it is a pipe, and no program writes to it"
-        );
+        assert!(error.to_string().starts_with("it is a pipe"), "{error}");
         let mut writer = File::options()
             .read(true)
             .write(true)
@@ -271,6 +270,14 @@ mod tests {
         });
         assert_eq!(read_text(&path).expect("its text"), "a=b");
         assert!(matches!(writer.join(), Ok(Ok(()))));
+    }
+
+    /// The shell passes such a pipe for `<(true)`.
+    #[test]
+    fn a_pipe_whose_writer_has_written_nothing_is_an_empty_file() {
+        let (reader, _) = io::pipe().expect("a pipe");
+        let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&reader));
+        assert_eq!(read_text(Path::new(&path)).expect("no error"), "");
     }
 
     /// This file has no blocks. To read it would take a terabyte of memory.
