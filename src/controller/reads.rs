@@ -35,10 +35,8 @@ use super::{
     limits::sum,
 };
 
-/// A read is large if it examines more ACLs or partitions than this, ...
+/// A read is large if it examines more ACLs or partitions than this. They take about a millisecond and 100 kB.
 const FEW_ITEMS: usize = 1_000;
-/// ... or the settings of more resources. Both take about a millisecond.
-const FEW_RESOURCES: usize = 16;
 
 /// A large read, with a copy of all that it needs.
 #[derive(Debug)]
@@ -155,8 +153,9 @@ pub(super) fn describe_configs(
     }
 }
 
+/// The settings of one node take 40 kB.
 pub(super) fn has_many_resources(_: &State, request: &DescribeConfigsRequest) -> bool {
-    request.resources.len() > FEW_RESOURCES
+    request.resources.len() > 1
 }
 
 /// ListPartitionReassignments (46).

@@ -12,6 +12,7 @@ use std::{
 use kraftd::protocol::{
     api::{ApiKey, Request, Response},
     frame::frame,
+    header::COMMAND_CLIENT_ID,
     messages::api_versions::ApiVersionsRequest,
 };
 use testing::{
@@ -66,13 +67,17 @@ fn a_large_request_waits_for_a_slow_sender_until_that_one_stalls() {
     let message = frame(&encode(&large, 4, "client"));
     waiting.write_all(&message).expect("sends");
 
-    // Neither a small request waits, nor a large one of a registered broker.
-    let mut broker = connect(&cluster);
-    let first = encode(&ApiVersionsRequest::default().into(), 0, "101");
-    broker.send_frame(&first).expect("sends");
-    broker.receive_frame().expect("a response");
-    broker.send_frame(&encode(&large, 4, "101")).expect("sends");
-    assert_describes(&mut broker, 1_000);
+    // A small request does not wait. Nor does a large one of a registered broker or of a command.
+    for client_id in ["101", COMMAND_CLIENT_ID] {
+        let mut member = connect(&cluster);
+        let first = encode(&ApiVersionsRequest::default().into(), 0, client_id);
+        member.send_frame(&first).expect("sends");
+        member.receive_frame().expect("a response");
+        member
+            .send_frame(&encode(&large, 4, client_id))
+            .expect("sends");
+        assert_describes(&mut member, 1_000);
+    }
     waiting.set_nonblocking(true).expect("a socket");
     let early = waiting.read(&mut [0]).map_err(|it| it.kind());
     assert_eq!(early, Err(ErrorKind::WouldBlock));
@@ -86,7 +91,7 @@ fn a_large_request_waits_for_a_slow_sender_until_that_one_stalls() {
 }
 
 #[test]
-fn a_client_that_does_not_read_is_closed_only_if_others_need_the_memory() {
+fn a_client_that_does_not_read_is_closed_only_if_the_budget_is_used_up() {
     const TOPICS: usize = 1_000;
     let limits = [
         "socket.request.max.bytes=1000000",

@@ -26,13 +26,13 @@ pub(super) enum End {
     #[error("timed out: the client did not read a response within {} ms (connections.max.idle.ms)", .0.as_millis())]
     Unread(Duration),
     #[error(
-        "the client sends or reads too slowly, and the memory for requests and responses is used up \
-         (queued.max.request.bytes)"
+        "the client sends or reads too slowly, and the memory for requests and responses is used up. If such \
+         clients are normal here, raise queued.max.request.bytes"
     )]
     TooSlow,
     #[error(
-        "timed out: other clients have used up the memory for requests and responses for {} s \
-         (queued.max.request.bytes)",
+        "timed out: other clients have used up the memory for requests and responses for {} s. Send fewer large \
+         requests at once, or raise queued.max.request.bytes",
         .0.as_secs()
     )]
     NoRoom(Duration),

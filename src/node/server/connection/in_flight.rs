@@ -7,10 +7,10 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicUsize, Ordering::SeqCst},
+    atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
 };
 
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard};
 
 /// The budget, unless `queued.max.request.bytes` is set.
 const DEFAULT_BYTES: usize = 64 << 20;
@@ -26,15 +26,17 @@ struct Budget {
     limit: usize,
     requests: Queue,
     responses: Queue,
+    /// The size of a response is not known before it is built. So large reads run one at a time.
+    reader: Arc<Mutex<()>>,
 }
 
 /// The bytes in flight in one direction, and the connections that wait for room.
 #[derive(Debug, Default)]
 struct Queue {
     bytes: AtomicUsize,
-    /// Each waiting connection holds a clone.
-    waiting: Arc<()>,
-    turn: Notify,
+    waiting: Notify,
+    /// Whether a stalled connection has been closed since the last time that there was room.
+    has_stalled: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -51,6 +53,9 @@ pub struct Permit {
     all: InFlightBytes,
 }
 
+/// The right to do a large read. It must be kept until the response has its [`Permit`].
+pub(crate) type Turn = OwnedMutexGuard<()>;
+
 impl Default for InFlightBytes {
     fn default() -> InFlightBytes {
         InFlightBytes::new(None)
@@ -63,13 +68,14 @@ impl InFlightBytes {
             limit: limit.unwrap_or(DEFAULT_BYTES),
             requests: Queue::default(),
             responses: Queue::default(),
+            reader: Arc::default(),
         }))
     }
 
     /// Reserves room for a response with up to `max_bytes` of records. The result may be smaller.
     pub(crate) fn for_records(&self, max_bytes: usize) -> Permit {
-        let left = self.0.limit.saturating_sub(self.used());
-        self.take(Direction::Response, max_bytes.min(left.max(LEAST_BYTES)))
+        let room = self.room(Direction::Response).max(LEAST_BYTES);
+        self.take(Direction::Response, max_bytes.min(room))
     }
 
     /// Counts a message, whether or not there is room.
@@ -83,36 +89,65 @@ impl InFlightBytes {
     }
 
     /// Waits until any room is left, as Kafka's `SimpleMemoryPool` does. So one message may exceed the budget.
-    ///
-    /// The newest connection goes first. Otherwise it would wait until all stalled clients before it had been closed.
-    pub(crate) async fn wait_and_take(&self, direction: Direction, bytes: usize) -> Permit {
+    async fn wait_for_room(&self, direction: Direction) {
         let queue = self.queue(direction);
-        let _waiting = queue.waiting.clone();
-        while !self.has_room(direction) {
-            queue.turn.notified().await;
+        while self.room(direction) == 0 {
+            queue.waiting.notified().await;
         }
-        let permit = self.take(direction, bytes);
-        queue.turn.notify_last();
+    }
+
+    /// Waits for room, and counts a request.
+    pub(crate) async fn wait_and_take(&self, bytes: usize) -> Permit {
+        self.wait_for_room(Direction::Request).await;
+        let permit = self.take(Direction::Request, bytes);
+        self.offer_room();
         permit
     }
 
-    /// Returns what a large read reserves, because its size is not known yet. With this, they run one at a time.
-    pub(crate) fn bytes_of_large_read(&self) -> usize {
-        self.0.limit / 2
+    /// Waits until the earlier large reads are done.
+    pub(crate) async fn turn(&self) -> Turn {
+        self.0.reader.clone().lock_owned().await
     }
 
-    /// Returns whether the budget is used up, or a connection waits for room.
-    pub(crate) fn is_short(&self) -> bool {
-        let is_awaited = |queue: &Queue| Arc::strong_count(&queue.waiting) > 1;
-        self.used() >= self.0.limit || is_awaited(&self.0.requests) || is_awaited(&self.0.responses)
-    }
-
-    /// A read waits only for other responses. The requests of waiting reads could otherwise block it for ever.
-    fn has_room(&self, direction: Direction) -> bool {
-        match direction {
-            Direction::Request => self.used() < self.0.limit,
-            Direction::Response => self.0.responses.bytes.load(SeqCst) < self.bytes_of_large_read(),
+    /// Like [`InFlightBytes::turn`], but also waits for room.
+    pub(crate) async fn turn_with_room(&self) -> Turn {
+        loop {
+            self.wait_for_room(Direction::Response).await;
+            self.offer_room();
+            let turn = self.turn().await;
+            if self.room(Direction::Response) > 0 {
+                return turn;
+            }
         }
+    }
+
+    /// Returns whether a connection that has stalled must be closed.
+    pub(crate) fn on_stall(&self) -> bool {
+        let is_used_up = self.used() >= self.0.limit;
+        for queue in [&self.0.requests, &self.0.responses] {
+            queue.has_stalled.fetch_or(is_used_up, SeqCst);
+        }
+        is_used_up
+    }
+
+    /// Wakes the connection that has waited longest. After a stall, it wakes the newest one instead. The older ones
+    /// may all stall, too, and each would hold up the others for seconds.
+    fn offer_room(&self) {
+        for direction in [Direction::Request, Direction::Response] {
+            let queue = self.queue(direction);
+            match self.room(direction) {
+                0 => {}
+                _ if queue.has_stalled.swap(false, SeqCst) => queue.waiting.notify_last(),
+                _ => queue.waiting.notify_one(),
+            }
+        }
+    }
+
+    /// Each direction may always use a quarter of the budget, so that neither can block the other.
+    fn room(&self, direction: Direction) -> usize {
+        let (limit, own) = (self.0.limit, self.queue(direction).bytes.load(SeqCst));
+        let left = limit.saturating_sub(self.used());
+        left.max(limit.div_ceil(4).saturating_sub(own))
     }
 
     fn used(&self) -> usize {
@@ -139,11 +174,7 @@ impl Permit {
         counted.fetch_add(bytes, SeqCst);
         counted.fetch_sub(self.bytes, SeqCst);
         self.bytes = bytes;
-        for direction in [Direction::Request, Direction::Response] {
-            if self.all.has_room(direction) {
-                self.all.queue(direction).turn.notify_last();
-            }
-        }
+        self.all.offer_room();
     }
 }
 
@@ -176,38 +207,53 @@ mod tests {
         assert_eq!(in_flight.for_records(usize::MAX).max_bytes(), DEFAULT_BYTES);
     }
 
-    fn poll(wait: Pin<&mut impl Future<Output = Permit>>) -> Option<Permit> {
+    fn poll<T>(wait: Pin<&mut impl Future<Output = T>>) -> Option<T> {
         match wait.poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(permit) => Some(permit),
+            Poll::Ready(result) => Some(result),
             Poll::Pending => None,
         }
     }
 
     #[test]
-    fn the_newest_request_gets_the_room_that_a_response_leaves() {
-        let in_flight = InFlightBytes::new(Some(100));
-        let response = in_flight.take(Response, 100);
-        let mut older = pin!(in_flight.wait_and_take(Request, 100));
-        let mut newer = pin!(in_flight.wait_and_take(Request, 100));
-        assert!(poll(older.as_mut()).is_none() && poll(newer.as_mut()).is_none());
-        drop(response);
-        assert!(poll(older.as_mut()).is_none());
-        let permit = poll(newer).expect("its turn");
-        assert!(poll(older.as_mut()).is_none());
-        drop(permit);
-        assert!(poll(older).is_some() && !in_flight.is_short());
+    fn the_oldest_request_goes_first_unless_a_connection_has_stalled() {
+        for has_stalled in [false, true] {
+            let in_flight = InFlightBytes::new(Some(100));
+            let full = in_flight.take(Request, 100);
+            let mut waiting = [(); 2].map(|()| Box::pin(in_flight.wait_and_take(100)));
+            assert!(waiting.iter_mut().all(|it| poll(it.as_mut()).is_none()));
+            if has_stalled {
+                assert!(in_flight.on_stall());
+                waiting.reverse();
+            }
+            drop(full);
+            let [mut first, mut second] = waiting;
+            assert!(poll(second.as_mut()).is_none());
+            let permit = poll(first.as_mut()).expect("its turn");
+            assert!(poll(second.as_mut()).is_none());
+            drop(permit);
+            assert!(poll(second.as_mut()).is_some() && !in_flight.on_stall());
+        }
     }
 
     #[test]
-    fn a_read_waits_for_responses_but_not_for_requests() {
+    fn large_reads_take_turns_and_close_nobody() {
         let in_flight = InFlightBytes::new(Some(100));
-        let requests = in_flight.take(Request, 100);
-        let mut first = poll(pin!(in_flight.wait_and_take(Response, 50))).expect("room");
-        drop(requests);
-        assert!(!in_flight.is_short());
-        let mut second = pin!(in_flight.wait_and_take(Response, 50));
-        assert!(poll(second.as_mut()).is_none() && in_flight.is_short());
-        first.set_actual_size(49);
+        let _slow = in_flight.take(Response, 99);
+        let first = poll(pin!(in_flight.turn_with_room())).expect("room");
+        let mut second = pin!(in_flight.turn_with_room());
+        assert!(poll(second.as_mut()).is_none() && !in_flight.on_stall());
+        let response = in_flight.take(Response, 1);
+        drop(first);
+        assert!(poll(second.as_mut()).is_none() && in_flight.on_stall());
+        drop(response);
         assert!(poll(second).is_some());
+    }
+
+    #[test]
+    fn requests_leave_room_for_responses() {
+        let in_flight = InFlightBytes::default();
+        let _requests = in_flight.take(Request, 2 * DEFAULT_BYTES);
+        assert_eq!(in_flight.for_records(8 << 20).max_bytes(), 8 << 20);
+        assert!(poll(pin!(in_flight.turn_with_room())).is_some());
     }
 }

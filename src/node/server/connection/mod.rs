@@ -28,7 +28,7 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use kraftd_controller::{
-    Caller, Lane, ReadJob,
+    Caller, Lane,
     apis::{self, RequiredPermission},
     limits,
 };
@@ -265,19 +265,27 @@ impl Connection {
         let (key, version) = (header.api_key(), header.request_api_version);
         self.sender.client_id = header.client_id;
         let begun = Instant::now();
-        let (mut busy, is_large) = (Duration::ZERO, frame.len() > LARGE_REQUEST_BYTES);
-        let (answer, version) = match apis::served_versions(key) {
+        let (mut busy, mut turn) = (Duration::ZERO, None);
+        let is_large = frame.len() > LARGE_REQUEST_BYTES;
+        let (response, permit, version) = match apis::served_versions(key) {
             None => return Err(End::NotServed(key)),
-            Some(served) if served.contains(&version) => {
-                let body = reader.rest();
+            Some(served) if served.contains(&version) => loop {
+                let body = reader.clone().rest();
                 let decode = move || limits::decode(key, version, &mut Reader::new(&body));
                 let request = timed(is_large, &mut busy, decode).await??;
-                (self.ask(version, request).await?, version)
-            }
+                match self.ask(version, request).await? {
+                    Answer::Ready(response, permit) => break (response, permit, version),
+                    Answer::Read(job) if turn.is_some() => {
+                        break (timed(true, &mut busy, || job.run()).await?, None, version);
+                    }
+                    // A job holds the decoded request and a version of the state. So it is made again after the wait.
+                    Answer::Read(job) => drop(job),
+                }
+                turn = Some(Box::pin(self.turn_to_read(frame.len())).await?);
+            },
             // A client cannot know beforehand which versions of ApiVersions are served (KIP-511).
             Some(_) if key == ApiKey::API_VERSIONS => {
-                let response = Response::from(apis::unsupported_api_versions());
-                (response.into(), 0)
+                (apis::unsupported_api_versions().into(), None, 0)
             }
             Some(served) => {
                 return Err(End::Version {
@@ -287,11 +295,7 @@ impl Connection {
                 });
             }
         };
-        let is_large = is_large || matches!(answer, Answer::Read(_));
-        let (response, permit) = match answer {
-            Answer::Ready(response, permit) => (response, permit),
-            Answer::Read(job) => Box::pin(self.read(job, &mut busy)).await?,
-        };
+        let is_large = is_large || turn.is_some();
         self.redirects.follow(&response, begun)?;
         let throttle = throttle_of(&response);
         let may_be_large =
@@ -301,7 +305,7 @@ impl Connection {
         let pause = throttle.max(self.pause_after(key, busy));
         // While the client reads, only the encoded response is in memory.
         let bytes = parts.iter().map(Bytes::len).sum();
-        let reserved = (frame, self.request_permit.take(), permit);
+        let reserved = (frame, self.request_permit.take(), permit, turn);
         let permit = self.acceptor.in_flight.take(Direction::Response, bytes);
         drop(reserved);
         self.send(parts).await?;
@@ -311,21 +315,6 @@ impl Connection {
         }
         // Like Kafka, do not rely on the client to pause by itself.
         timeout(pause, self.hung_up()).await.map_or(Ok(()), Err)
-    }
-
-    /// Does a large read on another thread, when there is room for its response.
-    async fn read(
-        &mut self,
-        job: Box<ReadJob>,
-        busy: &mut Duration,
-    ) -> Result<(Response, Option<Permit>), End> {
-        let bytes = self.acceptor.in_flight.bytes_of_large_read();
-        let room = self.room(Direction::Response, bytes);
-        let permit = tokio::select! {
-            permit = room => permit?,
-            end = self.hung_up() => return Err(end),
-        };
-        Ok((timed(true, busy, || job.run()).await?, Some(permit)))
     }
 
     /// Returns for how long the client may send no further request, because it has used up a quota. `busy` is the

@@ -14,22 +14,20 @@ use super::{
     Connection,
     accept::member_of,
     end::{End, foreign},
-    in_flight::{Direction, InFlightBytes, Permit},
+    in_flight::{Direction, InFlightBytes, Turn},
 };
-use crate::driver::shared::Member;
 
-/// What a connection may hold outside the budget: a small request, or those that its client sends before it has the
-/// answer to an earlier one.
+/// A connection may hold this many received bytes outside the budget.
 const SMALL_BYTES: usize = 16 << 10;
 
-/// A decoded request is about this many times as large as its frame, ...
+/// A decoded request is about this many times as large as its frame.
 const DECODED_FACTOR: usize = 15;
-/// ... up to the usual limit for its lists.
+/// The usual limit for the decoded lists of a request.
 const MAX_DECODED_BYTES: usize = 24 << 20;
 
-/// A transfer has stalled if a piece of this size ...
+/// Large messages are transferred in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
-/// ... takes this long. Java's brokers give up a Fetch after the same time.
+/// A transfer has stalled if one piece takes this long. Java's brokers give up a Fetch after the same time.
 const STALL: Duration = Duration::from_secs(2);
 
 impl Connection {
@@ -72,8 +70,13 @@ impl Connection {
     /// Waits for room, and then receives the rest of a large frame.
     async fn receive_large(&mut self, length: usize) -> Result<(), End> {
         let decoded = length.saturating_mul(DECODED_FACTOR).min(MAX_DECODED_BYTES);
-        self.request_permit = Some(self.room(Direction::Request, length + decoded).await?);
         let (in_flight, limit) = (self.acceptor.in_flight.clone(), self.acceptor.frame_timeout);
+        self.request_permit = Some(if self.is_member() {
+            in_flight.take(Direction::Request, length + decoded)
+        } else {
+            let permit = timeout(limit, in_flight.wait_and_take(length + decoded)).await;
+            permit.map_err(|_| End::NoRoom(limit))?
+        });
         let end = frame::reserve(&mut self.received, length);
         let pieces = async {
             while self.received.len() < end {
@@ -121,33 +124,29 @@ impl Connection {
         sent.map_err(|_| End::Unread(max_idle))?
     }
 
-    /// Waits for room in the budget. Controllers and brokers do not wait.
-    pub(super) fn room(
-        &self,
-        direction: Direction,
-        bytes: usize,
-    ) -> impl Future<Output = Result<Permit, End>> + use<> {
-        let (acceptor, is_node) = (self.acceptor.clone(), self.is_node());
-        async move {
-            let (in_flight, limit) = (&acceptor.in_flight, acceptor.frame_timeout);
-            if is_node {
-                return Ok(in_flight.take(direction, bytes));
-            }
-            let permit = timeout(limit, in_flight.wait_and_take(direction, bytes)).await;
-            permit.map_err(|_| End::NoRoom(limit))
+    /// Waits for the turn of a large read. Meanwhile, its request takes only the memory of its frame.
+    pub(super) async fn turn_to_read(&mut self, frame_bytes: usize) -> Result<Turn, End> {
+        if let Some(permit) = &mut self.request_permit {
+            permit.set_actual_size(frame_bytes);
+        }
+        let (in_flight, is_member) = (self.acceptor.in_flight.clone(), self.is_member());
+        tokio::select! {
+            turn = in_flight.turn(), if is_member => Ok(turn),
+            turn = in_flight.turn_with_room(), if !is_member => Ok(turn),
+            end = self.hung_up() => Err(end),
         }
     }
 
-    /// Returns whether the last request had the client id of a node, and its sender has the permission of one.
-    fn is_node(&self) -> bool {
+    /// Returns whether the last request had the client id of a node or of a command, and its sender has the permission
+    /// of a node. Such a connection does not wait for room.
+    fn is_member(&self) -> bool {
         let shared = &self.acceptor.shared;
-        let member = member_of(self.sender.client_id.as_deref(), shared);
-        member.is_some_and(|it| it != Member::Operator)
+        member_of(self.sender.client_id.as_deref(), shared).is_some()
             && shared.rules.refuse_heartbeat(&self.sender).is_none()
     }
 }
 
-/// Transfers a piece of a message. Fails if that stalls while other connections need the memory.
+/// Transfers a piece of a message. Fails if that stalls while the budget is used up.
 async fn unless_stalled<T>(
     in_flight: &InFlightBytes,
     piece: impl Future<Output = T>,
@@ -156,7 +155,7 @@ async fn unless_stalled<T>(
     loop {
         match timeout(STALL, &mut piece).await {
             Ok(done) => return Ok(done),
-            Err(_) if in_flight.is_short() => return Err(End::TooSlow),
+            Err(_) if in_flight.on_stall() => return Err(End::TooSlow),
             Err(_) => {}
         }
     }
