@@ -266,7 +266,7 @@ apis! {
         error_from!(DeleteAcls, error_response::delete_acls),
         USUAL.items(MAX_ITEMS, of_body!(DeleteAcls, |it| it.filters.len()));
     DESCRIBE_CONFIGS 1..=4, DIRECT, Lane::Admin, Timeout::None, DESCRIBE_CONFIGS,
-        read!(DescribeConfigs, reads::describe_configs, reads::has_many_resources),
+        read!(DescribeConfigs, reads::describe_configs, reads::has_many_settings),
         error_from!(DescribeConfigs, error_response::describe_configs),
         USUAL.items(MAX_ITEMS, of_body!(DescribeConfigs, |it| it.resources.len()));
     ALTER_CONFIGS 0..=2, FORWARDABLE, Lane::Admin, Timeout::None, ALTER_CONFIGS,

@@ -35,7 +35,7 @@ use super::{
     limits::sum,
 };
 
-/// A read is large if it examines more ACLs or partitions than this. They take about a millisecond and 100 kB.
+/// A read is large if it examines more ACLs, partitions or settings than this. They take about a millisecond and 100 kB.
 const FEW_ITEMS: usize = 1_000;
 
 /// A large read, with a copy of all that it needs.
@@ -153,9 +153,8 @@ pub(super) fn describe_configs(
     }
 }
 
-/// The settings of one node take 40 kB.
-pub(super) fn has_many_resources(_: &State, request: &DescribeConfigsRequest) -> bool {
-    request.resources.len() > 1
+pub(super) fn has_many_settings(_: &State, request: &DescribeConfigsRequest) -> bool {
+    describe_configs::usual_entries(request) > FEW_ITEMS
 }
 
 /// ListPartitionReassignments (46).

@@ -64,6 +64,15 @@ pub fn describe_configs(
     })
 }
 
+/// Returns about how many entries the response will have.
+pub fn usual_entries(request: &DescribeConfigsRequest) -> usize {
+    let keys = |it: &DescribeConfigsResource| match ResourceType(it.resource_type) {
+        ResourceType::BROKER => BROKER_KEYS.len(),
+        _ => TOPIC_KEYS.len(),
+    };
+    request.resources.iter().map(keys).sum()
+}
+
 /// Whether DescribeConfigs supports a resource type.
 fn is_described(resource_type: ResourceType) -> bool {
     matches!(

@@ -385,15 +385,21 @@ impl Topics {
     /// changes, the partition epoch increases (`ReplicationControlManager.removeTopicElrs`). Otherwise this
     /// controller and the partition leaders would disagree on it from then on.
     pub(super) fn replay_clear_elr(&mut self, record: &ClearElrRecord) -> Result<(), String> {
-        let with_elr: Vec<TopicIdPartition> = match record.topic_name.as_str() {
-            "" => self.with(Mark::HasElr).collect(),
-            name => {
-                let id = self.id(name);
-                let partitions = self.keyed(id.ok_or_else(|| format!("there is no topic {name}"))?);
-                let with_elr = partitions.filter(|(_, it)| Mark::HasElr.is_on(it));
-                with_elr.map(|(key, _)| key).collect()
-            }
+        let topic_ids: Vec<Uuid> = match (record.topic_name.as_str(), self.indexes.get()) {
+            // Postponed indexes must stay postponed.
+            ("", None) => self.topics.keys().copied().collect(),
+            ("", Some(_)) => self
+                .candidates(Mark::HasElr, Uuid::ZERO)
+                .map(|(id, _)| *id)
+                .collect(),
+            (name, _) => vec![
+                self.id(name)
+                    .ok_or_else(|| format!("there is no topic {name}"))?,
+            ],
         };
+        let partitions = topic_ids.into_iter().flat_map(|id| self.keyed(id));
+        let with_elr = partitions.filter(|(_, it)| Mark::HasElr.is_on(it));
+        let with_elr = Vec::from_iter(with_elr.map(|(key, _)| key));
         with_elr.into_iter().try_for_each(|key| {
             self.replay_partition_change(&PartitionChangeRecord {
                 topic_id: key.topic_id,

@@ -79,6 +79,10 @@ impl ControllerStatus {
 
 /// The answer to a request.
 #[derive(Debug)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost every response an allocation"
+)]
 pub enum Answer {
     /// A response that holds a part of the log or of a snapshot comes with its part of the bytes in flight.
     Ready(Response, Option<Permit>),

@@ -75,8 +75,10 @@ impl Replies {
 
     /// Passes a large read to the connection that waits for it.
     pub(super) fn send_read(&self, job: Box<ReadJob>) {
-        let waiting = self.lock().remove(&job.token());
-        let _gone = waiting.map(|it| it.reply.send(Answer::Read(job)));
+        let Some(waiting) = self.lock().remove(&job.token()) else {
+            return;
+        };
+        let _gone = waiting.reply.send(Answer::Read(job));
     }
 
     /// Closes the connections that still wait for a response.

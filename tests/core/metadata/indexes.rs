@@ -9,7 +9,7 @@ use testing::requests::nodes;
 
 /// There are six topics. The ids of three at a time begin with the same bytes.
 fn record() -> impl Strategy<Value = MetadataRecord> {
-    (0..8, 0..6_u8, 0..8, subsequence(nodes(&[1, 2, 3]), 0..=3)).prop_map(
+    (0..9, 0..6_u8, 0..8, subsequence(nodes(&[1, 2, 3]), 0..=3)).prop_map(
         |(kind, topic, partition_id, isr)| {
             let mut topic_id = Uuid([topic / 3 * u8::MAX; 16]);
             topic_id.0[15] = topic;
@@ -38,6 +38,7 @@ fn record() -> impl Strategy<Value = MetadataRecord> {
                     ..Default::default()
                 }
                 .into(),
+                6 => ClearElrRecord::default().into(),
                 _ => PartitionChangeRecord {
                     topic_id,
                     partition_id,
