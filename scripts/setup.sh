@@ -50,16 +50,10 @@ java_release() {
     "$1" -version 2>&1 | sed -En 's/^(javac |.* version ")([0-9]+).*/\2/p'
 }
 
-need_java() { # need_java COMMAND jre|jdk
-    # The default Java of older systems is too old, and newer ones no longer have 17.
-    if grep -Eqs '^(VERSION|UBUNTU)_CODENAME=(bullseye|focal|jammy)' /etc/os-release; then
-        java_package=openjdk-17-$2-headless
-    else
-        java_package=default-$2-headless
-    fi
+need_java() { # need_java COMMAND jre|jdk OLDEST_RELEASE
+    java_command=$1 java_package=openjdk-25-$2-headless oldest_java=$3
     need "$1" "$java_package"
     need mvn maven
-    java_command=$1
 }
 
 # On Debian the network tools are in these folders, which are not in every user's PATH.
@@ -69,8 +63,9 @@ packages=""
 java_command=""
 need cc gcc libc6-dev
 case ${1:-} in
---kafka) need_java java jre ;;
---java | --tests | --faults | --ci) need_java javac jdk ;;
+--kafka) need_java java jre 17 ;;
+# The tests compare with what Java does, and that differs between its releases.
+--java | --tests | --faults | --ci) need_java javac jdk 25 ;;
 esac
 if [ "${1:-}" = "--tests" ]; then
     # Issues certificates (tests/support/src/issuer.rs).
@@ -176,9 +171,9 @@ fi
 if [ -n "$java_command" ]; then
     for program in java "$java_command"; do
         release=$(java_release "$program")
-        if [ "${release:-0}" -lt 17 ]; then
-            echo "Kafka needs Java 17 or later, but \`$program -version\` prints: $("$program" -version 2>&1 | sed 1q)" >&2
-            echo "Install $java_package (Debian's name), put it first in PATH, and run this again." >&2
+        if [ "${release:-0}" -lt "$oldest_java" ]; then
+            echo "This needs Java $oldest_java or later, but \`$program -version\` prints: $("$program" -version 2>&1 | sed 1q)" >&2
+            echo "Install $java_package (its name in Debian 13), put it first in PATH, and run this again." >&2
             exit 1
         fi
     done

@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 75
     # The tests need Debian's packages, root, namespaces and loop devices.
     container:
-      image: rust:bookworm
+      image: rust:trixie
       options: --privileged --init --shm-size 4g
     steps:
       - uses: actions/checkout@v4

@@ -19,7 +19,7 @@ jobs:
           - build-packages faults twins monitoring limits try-packages arm64 kubernetes unprivileged
     # As in ci.yml.
     container:
-      image: rust:bookworm
+      image: rust:trixie
       options: --privileged --init --shm-size 4g
     steps:
       - uses: actions/checkout@v4
@@ -47,7 +47,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      - run: docker run --rm -v "$PWD:$PWD" -w "$PWD" rust:bookworm sh -c 'git config --global --add safe.directory "$PWD" && scripts/package.sh image'
+      - run: docker run --rm -v "$PWD:$PWD" -w "$PWD" rust:trixie sh -c 'git config --global --add safe.directory "$PWD" && scripts/package.sh image'
       - run: scripts/try-image.sh
       - run: scripts/try-compose.sh
   # This job fails when Kafka has a release with something that kraftd lacks.
@@ -55,7 +55,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     container:
-      image: rust:bookworm
+      image: rust:trixie
       options: --init
     steps:
       - uses: actions/checkout@v4

@@ -298,7 +298,7 @@ async fn extend_isrs(world: Rc<World>, brokers: Rc<RefCell<Processes>>) {
 
 async fn write_steadily(world: Rc<World>) {
     let mut link = world.link("admin".to_owned(), TIMEOUT);
-    for number in 0.. {
+    for number in 0..=usize::MAX {
         let request = support::write(number);
         let _may_fail = tokio::join!(
             link.call(world.voters[&world.leader.get()], 1, &request),

@@ -12,8 +12,7 @@ use std::{
 
 use kraftd::protocol::api::{Request, Response};
 
-use rand::{Rng, SeedableRng};
-use rand_chacha::ChaCha8Rng;
+use rand::{RngExt, rand_core::UnwrapErr, rngs::SysRng};
 use testing::client::Client;
 pub use testing::{
     certificates, client,
@@ -87,7 +86,7 @@ pub fn first_commit_at(addresses: &[SocketAddr]) {
 }
 
 pub fn pause_at_random(range: Range<Duration>) {
-    thread::sleep(ChaCha8Rng::from_os_rng().random_range(range));
+    thread::sleep(UnwrapErr(SysRng).random_range(range));
 }
 
 pub fn resident_kib(pid: u32) -> u64 {

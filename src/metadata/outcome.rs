@@ -12,7 +12,7 @@ use kraftd_protocol::{
     records::{BeginTransactionRecord, EndTransactionRecord, MetadataRecord},
 };
 use kraftd_security::{Authorizer, TokenOptions};
-use rand::RngCore;
+use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 
 use super::{

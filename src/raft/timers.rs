@@ -3,7 +3,7 @@
 
 use kraftd_base::time::{Now, Time};
 use kraftd_protocol::NodeId;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     Raft,

@@ -204,7 +204,7 @@ impl Raft {
     }
 
     fn new_ballots(&self) -> Ballots {
-        let own = Some(self.options.node_id).filter(|_| self.is_voter());
+        let own = self.is_voter().then_some(self.options.node_id);
         Ballots::new(own, self.voters().size())
     }
 

@@ -26,7 +26,7 @@ use kraftd::{
     log::{Log, LogError, Recovered, meta_properties, snapshot_file},
     protocol::{Offset, record_batch::RecordBatch},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tempfile::TempDir;
 

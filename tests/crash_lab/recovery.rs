@@ -9,7 +9,7 @@ use std::{
 };
 
 use kraftd::stored::Standing;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tempfile::TempDir;
 

@@ -19,7 +19,7 @@ use kraftd::{
     },
     stored::{QuorumState, Standing},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const STEPS: usize = 45;

@@ -135,7 +135,7 @@ fn each_command_asks_only_for_what_it_uses() {
         ("--kafka", "cargo cc java mvn"),
         ("--tests", "cargo cc java javac mvn openssl prlimit"),
     ] {
-        let (is_ready, said) = setup(option, "Linux", "21.0.4", programs);
+        let (is_ready, said) = setup(option, "Linux", "25.0.3", programs);
         assert!(is_ready, "{option}: {said}");
     }
 }
@@ -153,7 +153,7 @@ fn an_unsuitable_machine_is_refused_before_the_build() {
             "Linux",
             "1.8.0_402",
             "cargo cc java mvn",
-            "Kafka needs Java 17 or later",
+            "This needs Java 17 or later",
         ),
         ("Linux", "21", "cc java mvn", "missing: cargo."),
     ] {

@@ -100,7 +100,8 @@ const IMPURE: &[&str] = &[
     "HashSet",
     "rand::rng",
     "thread_rng",
-    "from_os_rng",
+    "SysRng",
+    "make_rng",
 ];
 
 /// Marks of unfinished work, and shortcuts that could panic in production.

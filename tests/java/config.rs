@@ -5,7 +5,7 @@ use kraftd::{
     config::{ConfigError, Environment, Identity, values::Values},
     properties,
 };
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 
 use crate::{kafka::RELEASE, oracle::Oracle};

@@ -15,7 +15,7 @@ use kraftd::protocol::{
     types::Type,
     wire::{Malformed, Reader, Writer},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 

@@ -8,7 +8,7 @@ use std::{
 };
 
 use kraftd::protocol::NodeId;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 use testing::{

@@ -99,7 +99,7 @@ mod tests {
         records::{FeatureLevelRecord, PartitionRecord, RegisterBrokerRecord},
     };
     use rand::{
-        Rng, SeedableRng,
+        RngExt, SeedableRng,
         seq::{IndexedRandom, SliceRandom},
     };
     use rand_chacha::ChaCha8Rng;

@@ -78,7 +78,7 @@ impl LeaderRecoveryState {
 }
 
 /// A list of brokers. Up to four are stored inline.
-pub type Replicas = SmallVec<[NodeId; 4]>;
+pub type Replicas = SmallVec<NodeId, 4>;
 
 /// A partition as of the newest record. Its lists are borrowed from its topic, or from a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

@@ -97,11 +97,11 @@ impl<'a> Changes<'a> {
         let is_elr_enabled = self.state.features.is_elr_enabled();
         // While the feature is off, the ELR is not updated as the leader acknowledges messages (rule 1).
         let mut eligible = match is_elr_enabled || before.leader.is_none() {
-            true => Replicas::from_slice(before.elr),
+            true => Replicas::from(before.elr),
             false => Replicas::new(),
         };
         if is_elr_enabled {
-            eligible.extend_from_slice(before.isr);
+            eligible.extend_from_slice_copy(before.isr);
             eligible.sort_unstable();
             eligible.dedup();
         }
@@ -150,7 +150,7 @@ pub(super) struct PartitionChange<'a> {
     eligible: Replicas,
     /// A broker that counts as active or not, whatever its registration says.
     activity: Option<(NodeId, bool)>,
-    new_directories: SmallVec<[(NodeId, Uuid); 2]>,
+    new_directories: SmallVec<(NodeId, Uuid), 2>,
 }
 
 impl PartitionChange<'_> {
@@ -239,7 +239,7 @@ impl PartitionChange<'_> {
             self.eligible.sort_unstable();
         }
         if self.is_unclean || elected.rank != Rank::InSync {
-            self.isr = Replicas::from_slice(&[elected.id]);
+            self.isr = Replicas::from([elected.id]);
         }
     }
 
@@ -406,7 +406,7 @@ impl PartitionChange<'_> {
             .then(|| directories.into_vec())
     }
 
-    fn directories(&self) -> SmallVec<[Uuid; 4]> {
+    fn directories(&self) -> SmallVec<Uuid, 4> {
         let directory = |id: &NodeId| {
             let new = self.new_directories.iter().rfind(|(moved, _)| moved == id);
             new.map(|(_, directory)| *directory)

@@ -78,7 +78,7 @@ impl Standing {
 }
 
 /// All replicas of a partition, the preferred leader first.
-pub(super) struct Standings(SmallVec<[Standing; 4]>);
+pub(super) struct Standings(SmallVec<Standing, 4>);
 
 impl Standings {
     /// Judges the replicas of a partition. `is_active` says which brokers may lead.

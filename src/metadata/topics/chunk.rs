@@ -223,7 +223,7 @@ impl RareLists {
 struct Lists<T> {
     /// Where each list ends in `items`. Empty lists after the last item have no entry, so an unused column takes no
     /// memory, and equal lists are stored in the same way.
-    ends: SmallVec<[u32; 4]>,
+    ends: SmallVec<u32, 4>,
     items: Vec<T>,
 }
 

@@ -5,7 +5,7 @@ use std::{cell::Cell, collections::BTreeMap};
 
 use kraftd_base::words::brokers;
 use kraftd_protocol::{ErrorCode, NodeId};
-use rand::{Rng, seq::SliceRandom};
+use rand::{RngExt, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
 use crate::{ApiError, State, brokers::Broker};

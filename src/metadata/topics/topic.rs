@@ -26,7 +26,7 @@ const FEW_PARTITIONS: i32 = 6;
 pub(super) struct Topic {
     pub name: Arc<str>,
     /// The chunks in order, each with the number of its first partition.
-    chunks: SmallVec<[(i32, Chunk); 1]>,
+    chunks: SmallVec<(i32, Chunk), 1>,
     /// The number of partitions with each mark, sorted by mark. Marks without partitions are left out. Empty for few
     /// partitions.
     marks: Vec<(Mark, u32)>,

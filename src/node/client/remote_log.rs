@@ -54,7 +54,7 @@ pub struct RemoteLog {
 pub fn address(text: &str) -> Option<(&str, u16)> {
     let (host, port) = text.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    Some((host, port.parse().ok()?)).filter(|_| !host.is_empty() && !host.contains('/'))
+    (!host.is_empty() && !host.contains('/')).then_some((host, port.parse().ok()?))
 }
 
 impl RemoteLog {

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use rand::rand_core::OsError;
+use rand::rngs::SysError;
 use thiserror::Error;
 
 use super::{
@@ -36,7 +36,7 @@ pub enum StartError {
     #[error("cannot duplicate a listening socket: {0}")]
     DuplicateSocket(#[source] io::Error),
     #[error("cannot get random numbers from the operating system: {0}")]
-    Random(OsError),
+    Random(SysError),
     #[error("the disk thread exited before it had opened the log")]
     DiskThreadExited,
 }

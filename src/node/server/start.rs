@@ -12,7 +12,7 @@ use kraftd_base::stopping::CONTROLLER_TIMEOUT;
 use kraftd_controller::{Controller, Restored};
 use kraftd_protocol::{ReplicaKey, Uuid, program::KAFKA_RELEASE};
 use kraftd_raft::VoterSet;
-use rand::rand_core::{OsRng, TryRngCore};
+use rand::{TryRng, rngs::SysRng};
 use tokio::runtime::Handle;
 use tracing::info;
 
@@ -112,7 +112,7 @@ pub fn run_monitored(
         inbox: &inbox,
         shared: &shared,
     })?;
-    let seed = OsRng.try_next_u64().map_err(StartError::Random)?;
+    let seed = SysRng.try_next_u64().map_err(StartError::Random)?;
     let mut controller = Controller::new(options, restored, seed, clock.now());
     history.send(controller.take_journal());
     let Network {

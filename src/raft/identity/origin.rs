@@ -9,7 +9,7 @@
 //! Voters of that parent history may join it, unless they have written anything since.
 
 use kraftd_protocol::{Offset, ReplicaKey, Uuid, schema::UnknownTaggedFields};
-use rand::RngCore;
+use rand::Rng;
 
 use super::claim::Claim;
 use crate::{

@@ -5,7 +5,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use rand::{Rng, SeedableRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
 use super::fault::{Fault, Kind};

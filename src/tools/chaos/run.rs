@@ -10,7 +10,7 @@ use std::{
 
 use kraftd_base::words::counted;
 use kraftd_protocol::Uuid;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::{

@@ -112,7 +112,7 @@ pub(super) fn check(
             findings
                 .notes
                 .extend((!server.is_sure).then_some(OTHER_CERTIFICATES));
-            let name = Some(host.as_str()).filter(|_| !is_guessed && server.is_sure);
+            let name = (!is_guessed && server.is_sure).then_some(host.as_str());
             let outcome = server.try_client(client, name);
             if is_guessed
                 && server.is_sure

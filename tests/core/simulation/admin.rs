@@ -22,7 +22,7 @@ use kraftd::protocol::{
         update_features::{FeatureUpdateKey, UpdateFeaturesRequest},
     },
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
 use crate::simulation::{clients::BROKERS, history::History, moves, plan::Plan, planned_moves};

@@ -17,7 +17,7 @@ use kraftd::{
     },
     raft::SendError,
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
 use crate::simulation::{

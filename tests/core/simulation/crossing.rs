@@ -10,7 +10,7 @@ use kraftd::{
     raft::{Purpose, Token},
     time::Now,
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use testing::{repository, requests};
 
 use crate::simulation::{

@@ -9,7 +9,7 @@ use kraftd::{
     raft::DiskJob,
     stored::Standing,
 };
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use testing::memory_log::{Damage, MemoryLog};
 
 use crate::simulation::{

@@ -1,7 +1,7 @@
 //! Draws a node's configuration file anew at each restart. Operators edit files, and templates differ between hosts.
 
 use kraftd::{protocol::NodeId, stored::Standing};
-use rand::Rng;
+use rand::RngExt;
 
 use crate::simulation::{
     coverage::Mark,

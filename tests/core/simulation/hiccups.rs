@@ -1,7 +1,7 @@
 //! Faults that stay below the timeouts. Each election and each fencing is needless then, and fails the run.
 
 use kraftd::{protocol::NodeId, time::Time};
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 
 use crate::simulation::{
     clients::Heartbeats, coverage::Mark, for_each_seed, plan::Plan, seeds, world::World,

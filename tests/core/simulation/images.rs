@@ -393,7 +393,7 @@ fn check_directory(before: &State, after: &State, key: TopicIdPartition) -> bool
     let serves = |id: NodeId| {
         let (broker, partition) = (after.brokers.get(id)?, after.topics.partition(key)?);
         let is_online = broker.has_online(partition.directory(id)?);
-        Some(broker.is_active() && is_online).filter(|_| broker.is_active())
+        broker.is_active().then_some(is_online)
     };
     let (old, new) = (leader(before), leader(after));
     let is_leaving = |id: NodeId| {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kraftd::{controller::RequestId, protocol::NodeId, raft::Purpose, time::Time};
-use rand::Rng;
+use rand::RngExt;
 
 use crate::simulation::{
     node::Asker,

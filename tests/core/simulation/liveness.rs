@@ -10,7 +10,7 @@ use kraftd::{
     time::Time,
 };
 use rand::{
-    Rng, SeedableRng,
+    RngExt, SeedableRng,
     seq::{IndexedRandom, SliceRandom},
 };
 use rand_chacha::ChaCha8Rng;

@@ -15,7 +15,7 @@ use kraftd::{
 use smallvec::SmallVec;
 
 /// The brokers that have a message.
-type Holders = SmallVec<[NodeId; 3]>;
+type Holders = SmallVec<NodeId, 3>;
 
 /// The sets of brokers that have the messages of each partition. Messages with the same holders count as one.
 #[derive(Default)]

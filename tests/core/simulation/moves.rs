@@ -17,7 +17,7 @@ use kraftd::{
         records::MetadataRecord,
     },
 };
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use testing::metadata_world::throttles;
 

@@ -11,7 +11,7 @@ use kraftd::{
     raft::SendError,
     time::Time,
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use testing::memory_log::Failure;
 
 use crate::simulation::{
@@ -418,7 +418,7 @@ impl World {
         let able = self.nodes.values().filter(|node| is_sound(node)).count();
         let is_able = able > self.nodes.len() / 2;
         // Without pre-votes, a voter with a short log and a fast clock disturbs the others for longer.
-        self.owes_commit = Some(Time(self.now.0 + us)).filter(|_| !self.old_release && is_able);
+        self.owes_commit = (!self.old_release && is_able).then_some(Time(self.now.0 + us));
         self.network.heal_for_good();
         self.give_disks_back();
         // In half of the runs, processes that can go on are not restarted.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use kraftd::{protocol::NodeId, time::Time};
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use crate::simulation::{plan::Plan, voters::bootstrap_server};

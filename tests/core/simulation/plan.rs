@@ -8,7 +8,7 @@ use kraftd::{
     metadata::partitions::transition::PARTITIONS_PER_STEP,
     protocol::features::MetadataVersion,
 };
-use rand::{Rng, SeedableRng, seq::IteratorRandom};
+use rand::{RngExt, SeedableRng, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
 use crate::simulation::{

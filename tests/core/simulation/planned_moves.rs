@@ -17,7 +17,7 @@ use kraftd::{
     },
     protocol::{NodeId, api::Request, records::MetadataRecord},
 };
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use testing::requests;
 

@@ -15,7 +15,7 @@ use kraftd::{
     protocol::{NodeId, Uuid},
     time::Time,
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 
 use crate::simulation::{
     clients::{Broker, Client, PROXY_PORTS},

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, ops::Range};
 
 use kraftd::{protocol::NodeId, time::Time};
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 
 use crate::simulation::{
     disks::REPAIR_US,

@@ -13,7 +13,7 @@ use kraftd::{
         },
     },
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
 /// It assigns this many replicas of a topic at once, at most.

@@ -16,7 +16,7 @@ use kraftd::{
     raft::{self, DiskJob, Peer, Raft, SnapshotRead, Token, VoterSet},
     time::Time,
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use testing::{
     memory_log::MemoryLog,
@@ -71,7 +71,7 @@ impl World {
         }
         let unsynced = self.plan.has(PlantedBug::PageCacheTrusted);
         let node = self.nodes.get_mut(&id).expect("a node");
-        node.phantom_from = Some(synced_end).filter(|_| unsynced);
+        node.phantom_from = unsynced.then_some(synced_end);
         if !found.snapshots.is_empty() {
             self.coverage.reach(Mark::StateLoadedFromSnapshot);
         }

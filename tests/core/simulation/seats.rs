@@ -11,7 +11,7 @@ use kraftd::{
     raft::{Raft, SendError},
     time::Time,
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use testing::voters::client_request;
 
 use crate::simulation::{

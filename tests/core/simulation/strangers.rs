@@ -16,7 +16,7 @@ use kraftd::{
     raft::{Raft, TOPIC, TOPIC_ID, Token},
     stored::QuorumState,
 };
-use rand::Rng;
+use rand::RngExt;
 
 use crate::simulation::{core::Core, world::World};
 

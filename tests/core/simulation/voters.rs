@@ -11,7 +11,7 @@ use kraftd::{
     },
     raft::{Raft, Token},
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use testing::{
     memory_log::MemoryLog,
     voters::{endpoint, first_voters},

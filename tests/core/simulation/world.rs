@@ -21,7 +21,7 @@ use kraftd::{
     raft::{Raft, SendError, Token},
     time::{Now, Time},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::simulation::{

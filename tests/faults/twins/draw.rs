@@ -14,7 +14,7 @@ use kraftd::{
     words::{counted, listed},
 };
 use rand::{
-    Rng, SeedableRng,
+    RngExt, SeedableRng,
     seq::{IndexedRandom, SliceRandom},
 };
 use rand_chacha::ChaCha8Rng;

@@ -8,7 +8,7 @@ use kraftd::{
     protocol::{Epoch, NodeId, Offset, Uuid, record_batch::RecordBatch},
     stored::{QuorumState, Standing},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::support::{batch, open_log, snapshot, snapshot_id};

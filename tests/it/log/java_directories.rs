@@ -28,7 +28,7 @@ use kraftd::{
     },
     stored::{QuorumState, Standing},
 };
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tempfile::TempDir;
 use testing::{limit::RunInTime, process::new_command};

@@ -7,7 +7,7 @@ use std::{
 
 use rand_chacha::{
     ChaCha8Rng,
-    rand_core::{RngCore, SeedableRng},
+    rand_core::{Rng as _, SeedableRng},
 };
 use rustix::process::Signal;
 

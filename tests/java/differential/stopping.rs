@@ -6,7 +6,7 @@
 use std::{env, ops::Range};
 
 use kraftd::protocol::{api::Request, ids::BrokerEpoch};
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
 
 use super::{PATIENT, lines_apart, world::World};

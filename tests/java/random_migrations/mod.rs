@@ -11,7 +11,7 @@ mod twin;
 use std::time::Instant;
 
 use rand::{
-    Rng, SeedableRng,
+    RngExt, SeedableRng,
     seq::{IndexedRandom, SliceRandom},
 };
 use rand_chacha::ChaCha8Rng;

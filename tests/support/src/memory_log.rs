@@ -17,7 +17,7 @@ use kraftd::{
     },
     stored::{KeptSnapshot, QuorumState, Recovered, Standing, kept_snapshot},
 };
-use rand::{Rng, seq::IteratorRandom};
+use rand::{RngExt, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 
 /// The path that errors contain.

@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use super::set::Set;
 
 /// The brokers of one partition.
-pub(super) type List = SmallVec<[usize; 4]>;
+pub(super) type List = SmallVec<usize, 4>;
 
 /// One list of brokers for each partition. The partitions of a topic are consecutive.
 #[derive(Clone, Default, PartialEq)]

@@ -168,7 +168,7 @@ pub(super) fn with_even_leaders(cluster: &Cluster, replicas: &Lists) -> Lists {
         }
     });
     replicas.map(|partition| {
-        let mut list = List::from_slice(replicas.of(partition));
+        let mut list = List::from(replicas.of(partition));
         if let Some(place) = list
             .iter()
             .position(|it| leaders.now(partition).contains(it))

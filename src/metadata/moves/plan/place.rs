@@ -47,7 +47,7 @@ impl Cluster<'_> {
         load: &impl Fn(usize) -> i64,
     ) -> Result<List, UnmovableReason> {
         let leaving = || before.iter().filter(|it| self.leaving.contains(**it));
-        let mut after = List::from_slice(before);
+        let mut after = List::from(before);
         if leaving().next().is_none() {
             return Ok(after);
         }
@@ -94,7 +94,7 @@ impl Cluster<'_> {
         targets: &Set,
         load: &impl Fn(usize) -> i64,
     ) -> List {
-        let mut list = List::from_slice(before);
+        let mut list = List::from(before);
         loop {
             let badness = |broker: usize| (self.racks.neighbours(&list, broker), load(broker));
             let emptier = self.racks.emptier(&list, targets);
@@ -113,7 +113,7 @@ impl Cluster<'_> {
         targets: &Set,
         load: &impl Fn(usize) -> i64,
     ) -> Result<List, UnmovableReason> {
-        let mut list = List::from_slice(before);
+        let mut list = List::from(before);
         while list.len() < factor {
             let badness = |it: &usize| {
                 (
@@ -133,7 +133,7 @@ impl Cluster<'_> {
 
     /// Keeps the replicas on running brokers, in different racks, in sync, and of the preferred leader, in that order.
     fn shrink(&self, partition: usize, factor: usize, load: &impl Fn(usize) -> i64) -> List {
-        let mut list = List::from_slice(self.replicas.of(partition));
+        let mut list = List::from(self.replicas.of(partition));
         let isr = self
             .state
             .topics

@@ -106,11 +106,8 @@ impl Racks {
     }
 
     /// Returns each rack that has replicas, with their number.
-    fn counts<'a>(
-        &self,
-        replicas: impl Iterator<Item = &'a usize>,
-    ) -> SmallVec<[(usize, usize); 4]> {
-        let mut counts: SmallVec<[(usize, usize); 4]> = SmallVec::new();
+    fn counts<'a>(&self, replicas: impl Iterator<Item = &'a usize>) -> SmallVec<(usize, usize), 4> {
+        let mut counts: SmallVec<(usize, usize), 4> = SmallVec::new();
         for rack in replicas.filter_map(|broker| self.of_broker[*broker]) {
             match counts.iter_mut().find(|(known, _)| *known == rack) {
                 Some((_, count)) => *count += 1,

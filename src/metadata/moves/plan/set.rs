@@ -5,11 +5,11 @@ use std::{iter, ops};
 use smallvec::SmallVec;
 
 /// Up to 128 brokers are stored inline.
-pub(super) struct Set(SmallVec<[u64; 2]>);
+pub(super) struct Set(SmallVec<u64, 2>);
 
 impl Default for Set {
     fn default() -> Set {
-        Set(SmallVec::from_buf([0; 2]))
+        Set(SmallVec::from([0; 2]))
     }
 }
 
@@ -17,7 +17,7 @@ impl Default for Set {
 impl Clone for Set {
     fn clone(&self) -> Set {
         match self.0[..] {
-            [first, second] => Set(SmallVec::from_buf([first, second])),
+            [first, second] => Set(SmallVec::from([first, second])),
             _ => Set(self.0.clone()),
         }
     }

@@ -30,7 +30,7 @@ const INDEX_ENTRY_BYTES: u64 = 8;
 /// none.
 pub fn parse_name(name: &str) -> Option<(&str, i32)> {
     let (topic, number) = name.rsplit_once('-')?;
-    Some((topic, number.parse().ok()?)).filter(|_| topic != "__cluster_metadata")
+    (topic != "__cluster_metadata").then_some((topic, number.parse().ok()?))
 }
 
 /// Returns the topic id of a folder. A broker writes it before the first message.

@@ -69,7 +69,7 @@ pub(crate) async fn accept(
 }
 
 async fn accept_at(listener: TcpListener, accept_loop: Arc<AcceptLoop>) {
-    for count in 1_u64.. {
+    for count in 1..=u64::MAX {
         accept_loop.quotas.slots.wait_for_descriptor().await;
         match listener.accept().await {
             Ok((stream, peer)) => match accept_loop.quotas.slots.enter().await {

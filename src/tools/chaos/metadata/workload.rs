@@ -18,7 +18,7 @@ use std::{
 };
 
 use kraftd_protocol::{BrokerEpoch, ErrorCode, Uuid};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::requests::{self, PHANTOM, Versioned};

@@ -4,7 +4,7 @@ use kraftd::metadata::moves::{
     plan::{Constraints, Goal, space::Disk},
     planned_move::Move,
 };
-use rand::{Rng, SeedableRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
 use super::{CORPUS, Layout};

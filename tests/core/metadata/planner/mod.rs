@@ -22,7 +22,7 @@ use kraftd::{
         records::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord},
     },
 };
-use rand::{Rng, seq::SliceRandom};
+use rand::{RngExt, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
 use self::least_moves::Need;
@@ -50,7 +50,7 @@ impl Layout {
             0 => None,
             1 | 2 => Some(broker % racks),
             3 => Some(rng.random_range(0..racks)),
-            _ => Some(broker % racks).filter(|_| rng.random_bool(0.8)),
+            _ => rng.random_bool(0.8).then_some(broker % racks),
         };
         let (racks, mut partitions) = (Vec::from_iter((0..brokers).map(rack)), Vec::new());
         let (used, usual_factor) = (rng.random_range(3..=brokers), rng.random_range(1..=3));

@@ -4,7 +4,7 @@ use kraftd::{
     metadata::moves::plan::{Constraints, Goal, UnmovableReason, space::Disk},
     protocol::NodeId,
 };
-use rand::{Rng, SeedableRng, seq::SliceRandom};
+use rand::{RngExt, SeedableRng, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
 use testing::seeds;
 

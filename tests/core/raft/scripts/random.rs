@@ -17,7 +17,7 @@ mod partitions;
 mod voter_changes;
 
 use kraftd::{protocol::NodeId, raft::Raft};
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use testing::seeds;
 
 use super::{cases::Case, world::World};

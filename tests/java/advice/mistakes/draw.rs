@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use kraftd::words::listed;
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use regex::Regex;
 
 /// The settings of each node.
@@ -39,7 +39,7 @@ pub struct Mistake {
 
 impl Mistake {
     /// One mistake in three is in a template, so all nodes of a role have it.
-    pub fn draw(files: &Files, rng: &mut (impl Rng + Clone)) -> Mistake {
+    pub fn draw(files: &Files, rng: &mut (impl RngExt + Clone)) -> Mistake {
         let is_in_template = rng.random_ratio(1, 3);
         loop {
             let slip = *SLIPS.choose(rng).expect("a slip");
@@ -73,7 +73,7 @@ impl Slip {
         self,
         key: &str,
         [value, of_neighbour]: [&str; 2],
-        rng: &mut impl Rng,
+        rng: &mut impl RngExt,
     ) -> Option<String> {
         let right = format!("{key}={value}");
         let (pattern, replacements): (&str, &[&str]) = match self {

@@ -14,7 +14,7 @@ use std::{
 };
 
 use kraftd::{protocol::api::Response, words::joined};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use testing::{cluster::shared_turn, limit::LIMIT, needs, requests, rerun, sandbox, seeds};
 

@@ -11,7 +11,7 @@ use kraftd::protocol::{
     messages::*,
 };
 use rand::{
-    Rng, SeedableRng,
+    RngExt, SeedableRng,
     seq::{IndexedRandom, SliceRandom},
 };
 use rand_chacha::ChaCha8Rng;
@@ -429,7 +429,7 @@ impl Commands {
                 true => 1,
                 false => resource_type,
             },
-            resource_name_filter: Some(name.to_owned()).filter(|_| is_named),
+            resource_name_filter: is_named.then(|| name.to_owned()),
             pattern_type_filter: self.random.random_range(1..=4),
             principal_filter: self
                 .one(&[None, Some("User:alice"), Some("User:bob")])

@@ -3,7 +3,7 @@
 
 use kraftd::{protocol::NodeId, stored::Standing};
 use rand::{
-    Rng,
+    RngExt,
     seq::{IndexedRandom, SliceRandom},
 };
 use testing::seeds;

@@ -3,7 +3,7 @@
 use std::thread;
 
 use kraftd::{protocol::NodeId, raft::Raft, time::Time};
-use rand::{Rng, SeedableRng, seq::IteratorRandom};
+use rand::{RngExt, SeedableRng, seq::IteratorRandom};
 use rand_chacha::ChaCha8Rng;
 use testing::seeds;
 

@@ -5,7 +5,7 @@ use kraftd::{
     raft::majority,
     stored::Standing,
 };
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 
 use super::{
     super::world::{World, without_unsynced},

@@ -5,7 +5,7 @@
 //! From time to time no new fault happens. If a voter could be elected then, something must be committed.
 
 use kraftd::protocol::NodeId;
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use testing::seeds;
 
 use super::{Case, can_write_snapshot, history::History, is_down, leads, runs, stalls};

@@ -5,7 +5,7 @@ use kraftd::{
     raft::{Raft, majority},
     stored::Standing,
 };
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     super::world::{FETCH_TIMEOUT_MS, World},
