@@ -35,7 +35,7 @@ use super::{
     limits::sum,
 };
 
-/// A read is large if it examines more ACLs, partitions or settings than this. They take about a millisecond and 100 kB.
+/// A read is large if it examines more ACLs, partitions or settings than this. That many take about 1 ms and 100 kB.
 const FEW_ITEMS: usize = 1_000;
 
 /// A large read, with a copy of all that it needs.

@@ -44,7 +44,7 @@ fn start(lines: &str, format: &[&str]) -> Controllers {
 
 /// Starts three controllers that log in as `admin`. The metadata also has `alice` and `bob`.
 fn start_with_scram(lines: &str) -> Controllers {
-    let users = ["admin", "alice", "bob"]
+    let users = ["admin", "alice", "bob", "dave"]
         .map(|it| format!("--add-scram=SCRAM-SHA-512=[name={it},password={it}-secret]"));
     start(
         &format!("{SCRAM}{lines}"),
@@ -287,6 +287,11 @@ fn a_login_before_the_node_has_caught_up_lasts_only_if_the_metadata_confirms_it(
         scram_user(&controllers, "alice"),
         scram_user(&controllers, "bob"),
     );
+    // Until it has the log, a node uses the credentials of its own format, whose salts are not those of the leader.
+    delete_user(&controllers, "dave");
+    wait_until("the log on the first node", || {
+        !controllers.answers(&scram_user(&controllers, "dave"))
+    });
     controllers.cluster.controllers[0].stop(ELECTION_TIMEOUT);
     delete_user(&controllers, "bob");
     controllers.cluster.controllers[1..]
