@@ -78,8 +78,7 @@ fn on_a_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 fn damaged(content: &[u8], damage: &[u8]) -> Vec<u8> {
     let mut content = content.to_vec();
     let length = content.len().max(1);
-    for change in damage.chunks_exact(4) {
-        let [a, b, c, byte] = [change[0], change[1], change[2], change[3]];
+    for &[a, b, c, byte] in damage.as_chunks().0 {
         let place = u32::from_be_bytes([0, a, b, c]) as usize % length;
         if let Some(old) = content.get_mut(place) {
             *old = byte;
