@@ -19,6 +19,11 @@ use kraftd::{
     server::signals::Startup,
     status::Reporter,
 };
+use rustix::{
+    fs::{Access, access},
+    io::Errno,
+    process::{getgid, getuid},
+};
 
 use super::{node_file, storage::format, variable};
 
@@ -56,6 +61,7 @@ fn start() -> Outcome {
     // The first process of a container would miss a signal without a handler.
     let _startup = Startup::begin()?;
     let node = Identity::load_available(IMAGE_FILE.as_ref(), &[])?;
+    check_access(&node.metadata_log_dir)?;
     let stored = meta_properties::read(&node.metadata_log_dir)?;
     check_mounts(&node, stored.is_some())?;
     let options = format_options(
@@ -71,6 +77,20 @@ fn start() -> Outcome {
         .args(["server", IMAGE_FILE])
         .exec();
     fail!("cannot start the server: {error}")
+}
+
+/// Fails if the volume belongs to another user.
+fn check_access(dir: &Path) -> Outcome {
+    let existing = dir.ancestors().find(|it| it.exists()).unwrap_or(dir);
+    if access(existing, Access::WRITE_OK) != Err(Errno::ACCESS) {
+        return Ok(());
+    }
+    let (user, group) = (getuid().as_raw(), getgid().as_raw());
+    fail!(
+        "User {user} may not write to {}. In Kubernetes, set securityContext.fsGroup in the pod. Under Docker, or for a \
+         hostPath, run `chown -R {user}:{group}` on the folder that you have mounted.",
+        existing.display()
+    )
 }
 
 /// Fails if a format would leave a log behind, or if the directory misses the volume that is meant for it.

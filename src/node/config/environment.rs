@@ -148,6 +148,7 @@ impl Environment {
             return Ok(keys);
         }
         let mut variables = self.0.clone();
+        variables.retain(|name, _| !self.is_of_service(name));
         if let Some(listeners) = self.derived_listeners() {
             variables.insert(LISTENERS.to_owned(), listeners);
         }
@@ -172,6 +173,16 @@ impl Environment {
         let name = names.iter().find(|name| self.0.contains_key(**name))?;
         (error.kind() == io::ErrorKind::NotFound)
             .then(|| format!("{name} is set, but takes effect only with {CONTAINER_SWITCH}=1"))
+    }
+
+    /// Whether Kubernetes has set this variable. For a Service named kafka, it sets `KAFKA_SERVICE_HOST`,
+    /// `KAFKA_PORT=tcp://...` and more of both kinds.
+    pub(super) fn is_of_service(&self, name: &str) -> bool {
+        let endings = name
+            .match_indices("_SERVICE_")
+            .chain(name.match_indices("_PORT"));
+        let mut services = endings.map(|(at, _)| &name[..at]);
+        services.any(|service| self.0.contains_key(&format!("{service}_SERVICE_HOST")))
     }
 
     fn is_container(&self) -> Result<bool, Problem> {
@@ -300,6 +311,15 @@ mod tests {
         assert_eq!(file(&[IMAGE_SWITCH], &[KAFKAS_DIRECTORY]), "");
         assert_eq!(file(&[IMAGE_SWITCH, "KAFKA_LOG_DIR"], &[]), "");
         assert_eq!(file(&[CONTAINER_SWITCH], &[]), "");
+    }
+
+    #[test]
+    fn the_variables_of_a_service_set_no_keys() {
+        let names = "KAFKA_SERVICE_HOST KAFKA_SERVICE_PORT_CLIENTS KAFKA_PORT KAFKA_PORT_9092_TCP_ADDR KAFKA_A_0_PORT \
+                     KAFKA_A_0_SERVICE_HOST KAFKA_SASL_KERBEROS_SERVICE_NAME KAFKA_B_PORT KRAFTD_CONTAINER";
+        let variables = names.split(' ').map(|it| (it.to_owned(), "1".to_owned()));
+        let keys = Environment(variables.collect()).keys().expect("keys");
+        assert!(keys.keys().eq(["b.port", "sasl.kerberos.service.name"]));
     }
 
     #[test]

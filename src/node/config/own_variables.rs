@@ -35,7 +35,7 @@ impl Environment {
     /// Returns a warning for each variable that seems to be meant for kraftd, but has no effect.
     pub fn unknown_variables(&self) -> Vec<Warning> {
         let names = self.0.keys().filter(|name| {
-            name.starts_with(PREFIX) && !is_of_service(name) && !known().any(|it| it == **name)
+            name.starts_with(PREFIX) && !self.is_of_service(name) && !known().any(|it| it == **name)
         });
         let warning = |name: &String| {
             let hint = meant(name).map_or(String::new(), |it| format!(": did you mean {it}?"));
@@ -52,11 +52,6 @@ impl Environment {
 fn known() -> impl Iterator<Item = String> {
     let of_keys = OWN_KEYS.iter().map(|key| own_variable(key));
     of_keys.chain(KNOWN.map(str::to_owned))
-}
-
-/// Kubernetes sets such variables for each service whose name begins with kraftd.
-fn is_of_service(name: &str) -> bool {
-    name.contains("_SERVICE_") || name.contains("_PORT")
 }
 
 fn meant(name: &str) -> Option<String> {
@@ -77,7 +72,7 @@ mod tests {
     #[test]
     fn only_unknown_variables_are_named() {
         let names = "KRAFTD KRAFTD_0_SERVICE_HOST KRAFTD_COLOUR KRAFTD_FENCE_DEAD_BROKER KRAFTD_FENCE_DEAD_BROKERS \
-                     KRAFTD_JAVAHOME KRAFTD_OFF KRAFTD_PORT_9093_TCP";
+                     KRAFTD_JAVAHOME KRAFTD_OFF KRAFTD_0_PORT_9093_TCP";
         let variables = names
             .split(' ')
             .map(|it| (it.to_owned(), "secret".to_owned()));

@@ -11,9 +11,11 @@ use kraftd_base::{keys::config_defs::trim, properties};
 
 use super::{
     ConfigError, Environment, JavaOptions, Problem, Warning, WarningKind,
-    kubernetes::Need,
+    kubernetes::{self, Need},
     problem::{MAX_MISTAKES, NOT_ASCII},
-    providers, rules, unknown,
+    providers, rules,
+    tls::RECONFIGURABLE,
+    unknown,
     values::{Origin, Values},
 };
 use crate::files;
@@ -52,10 +54,31 @@ impl Values {
 
     fn resolve(mut self, environment: &Environment, need: Need) -> Result<Values, ConfigError> {
         let set = Arc::make_mut(&mut self.set);
+        let mut stores = set.clone();
         self.secret = providers::resolve(set, environment, need, &mut self.warnings)?;
+        // Strimzi restarts a pod when its Secret changes, so the API server need not be asked again.
+        let is_local = !set.values().any(|it| it == kubernetes::CLASS);
+        let is_of_store = |key: &str| RECONFIGURABLE.iter().any(|it| key.ends_with(it));
+        stores.retain(|key, _| is_local && is_of_store(key) && self.secret.contains(key));
+        self.provided_stores = stores;
         let odd = rules::odd_values(&self);
         self.warnings.extend(odd);
         Ok(self)
+    }
+
+    /// Asks the config providers for the keys of stores again, and returns those that have another value now.
+    pub(crate) fn renewed_stores(
+        &self,
+        environment: &Environment,
+    ) -> Result<BTreeMap<String, String>, Problem> {
+        let now = self.with_changes(&self.provided_stores, environment)?;
+        let renewed = self.provided_stores.keys().filter_map(|key| {
+            let value = now
+                .set_text(key)
+                .filter(|it| Some(*it) != self.set_text(key))?;
+            Some((key.clone(), value.to_owned()))
+        });
+        Ok(renewed.collect())
     }
 
     /// Returns these values with some that were set while the node runs. Those may name config providers of the file.
@@ -64,6 +87,9 @@ impl Values {
         changes: &BTreeMap<String, String>,
         environment: &Environment,
     ) -> Result<Values, Problem> {
+        if changes.is_empty() {
+            return Ok(self.clone());
+        }
         let of_providers = self
             .set
             .iter()
@@ -143,6 +169,7 @@ impl Values {
             warnings,
             origins,
             secret: BTreeSet::new(),
+            provided_stores: BTreeMap::new(),
             java: Arc::new(JavaOptions::of(environment)),
             set: Arc::new(set),
         })

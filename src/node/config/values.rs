@@ -42,6 +42,8 @@ pub struct Values {
     pub(super) origins: BTreeMap<String, Origin>,
     /// Keys whose values must not be printed.
     pub(super) secret: BTreeSet<String>,
+    /// The keys of stores whose values came from config providers, as they were written.
+    pub(super) provided_stores: BTreeMap<String, String>,
     /// What the environment would pass to Java.
     pub(super) java: Arc<JavaOptions>,
     pub warnings: Vec<Warning>,
@@ -52,6 +54,12 @@ impl fmt::Debug for Values {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.set.keys()).finish()
     }
+}
+
+/// Whether a text is like `controller-0`.
+fn is_name_of_pod(text: &str) -> bool {
+    let parts = text.rsplit_once('-');
+    parts.is_some_and(|(set, index)| !set.is_empty() && index.parse::<u32>().is_ok())
 }
 
 impl Values {
@@ -279,7 +287,13 @@ impl Values {
             key.valid = Valid::Anything;
         }
         let parsed = key.parse(text).map_err(|message| {
-            let problem = Problem::new(message).hint_at_typo_in(text);
+            let mut problem = Problem::new(message).hint_at_typo_in(text);
+            if key.name == "node.id" && is_name_of_pod(text) {
+                problem = problem.hint(
+                    "that is the name of a pod. Take KAFKA_NODE_ID from its label: \
+                     fieldPath: metadata.labels['apps.kubernetes.io/pod-index']",
+                );
+            }
             self.shown(key.name, problem)
         });
         parsed.map(Some)

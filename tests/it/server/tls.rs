@@ -247,6 +247,43 @@ fn stores_that_are_set_with_kafka_configs_take_effect() {
     });
 }
 
+#[test]
+fn a_store_from_a_config_provider_follows_its_file() {
+    let issuer = Issuer::with_authority();
+    issuer.issue("new", by("", CA));
+    issuer.issue("client", by("new", NODE));
+    let folder = issuer.write("trusted", &issuer.read("ca.crt"));
+    let folder = folder.parent().expect("a folder").display();
+    let settings = |_| {
+        format!(
+            "listener.security.protocol.map=CONTROLLER:SSL\nssl.client.auth=required\nconfig.providers=dir\n\
+             config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\n\
+             ssl.keystore.type=PEM\nssl.keystore.location={folder}/node.pem\n\
+             ssl.truststore.type=PEM\nssl.truststore.certificates=${{dir:{folder}:trusted}}\n"
+        )
+    };
+    let controllers = Controllers::start(settings, &[], "");
+    let keystore = format!("ssl.keystore.location={folder}/client.pem");
+    let client = Connector::of(
+        &controllers.identity(0, &[keystore]),
+        Duration::from_secs(2),
+    );
+    assert!(!controllers.answers(&client));
+
+    issuer.write(
+        "trusted",
+        &(issuer.read("ca.crt") + &issuer.read("new.crt")),
+    );
+    wait_until("the new authority", || controllers.answers(&client));
+    fs::remove_file(issuer.path("trusted")).expect("removes");
+    controllers.wait_for_log("so the old ones stay in use");
+    assert!(controllers.answers(&client));
+    issuer.write("trusted", &issuer.read("ca.crt"));
+    wait_until("the end of the new authority", || {
+        !controllers.answers(&client)
+    });
+}
+
 /// Sets a key of the first controller, as `kafka-configs.sh --entity-type brokers` does.
 fn set_for_first(controllers: &Controllers, key: &str, value: &str) {
     let identity = controllers.identity(0, &[]);

@@ -1,5 +1,5 @@
-//! Follows the keystores and truststores while the node runs: files that are replaced, and keys that `kafka-configs.sh`
-//! sets for this node (`DynamicBrokerConfig`, `SslFactory.reconfigure`).
+//! Follows the keystores and truststores while the node runs: files that are replaced, also behind a config
+//! provider, and keys that `kafka-configs.sh` sets for this node (`DynamicBrokerConfig`, `SslFactory.reconfigure`).
 
 use std::{
     collections::BTreeMap, os::unix::fs::MetadataExt, path::PathBuf, sync::Arc, thread,
@@ -81,11 +81,15 @@ impl StoreWatcher {
 
     /// Never returns.
     pub fn run(mut self, shared: &SharedState) {
+        let (environment, mut renewed) = (Environment::of_process(), Changes::new());
         loop {
             thread::sleep(POLL_INTERVAL);
+            // While a provider cannot read a file, its last value stays.
+            renewed = self.values.renewed_stores(&environment).unwrap_or(renewed);
             let mut rest = shared.configs.of_node(self.node_id);
             for watched in &mut self.listeners {
-                let changes = rest.extract_if(.., |key, _| watched.follows(key)).collect();
+                let mut changes = renewed.clone();
+                changes.extend(rest.extract_if(.., |key, _| watched.follows(key)));
                 watched.update(&self.values, changes);
                 watched.warn_of_expiry();
             }

@@ -277,7 +277,8 @@ fn unresolved(what: String, ids: &[NodeId], report: &Report) -> Finding {
         true => finding.first([resolve(ids)]),
         false => {
             let start = format!(
-                "Start {}. A stopped container or pod has no name.",
+                "Start {}. A stopped container or pod has no name. A StatefulSet starts only its first pod unless it has \
+                 podManagementPolicy: Parallel.",
                 named("controller", &stopped)
             );
             let condition = format!("If {} stopped", plural(&stopped, "it is", "one is"));
