@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds all packages around one static binary (musl), which needs no libraries of the machine:
-#   tarball  target/kraftd-VERSION.tgz, with bin/, launcher/, config/, docs/, examples/, licenses/, and in share/ man pages,
-#            shell completions and a systemd unit
+#   tarball  target/kraftd-VERSION.tgz, with bin/, launcher/, config/, docs/, examples/, charts/, licenses/, and in share/
+#            man pages, shell completions and a systemd unit
 #   image    target/kraftd-VERSION-image.tar, a container image
 #   deb      target/kraftd_VERSION-1_ARCHITECTURE.deb, a Debian package
 # Arguments name the packages that are wanted. The tarball is always built, because the others are made from its files.
@@ -65,7 +65,8 @@ name=kraftd-$version
 stage=$out/package/$name
 rm -rf "$stage"
 mkdir -p "$stage/launcher/bin" "$stage/libexec" "$stage/share/systemd"
-cp -R --parents bin config docs examples tests/*.md CHANGELOG.md CONTRIBUTING.md LICENSE NOTICE README.md "$stage"
+cp -RL --parents charts examples "$stage"
+cp -R --parents bin config docs tests/*.md CHANGELOG.md CONTRIBUTING.md LICENSE NOTICE README.md "$stage"
 sh -eu scripts/licenses/build.sh "$stage/licenses" "$target"
 ln -s ../../libexec/kraftd "$stage/launcher/bin/java"
 $strip --remove-section=.comment -o "$stage/libexec/kraftd" "$binary"

@@ -19,7 +19,7 @@
 #   try-packages    installs and runs what build-packages has built
 #   containers      the image and the Compose example, in your Docker. KAFKA_IMAGE names another image of Kafka
 #   arm64           builds the packages for arm64, and runs the tarball under qemu
-#   kubernetes      Secrets from a real kube-apiserver
+#   kubernetes      the Helm chart, in the cluster that KRAFTD_TEST_KUBECONFIG names
 #   unprivileged    the README's two commands in a clone of the last commit, as a user without namespaces
 # Every run draws new seeds and prints them. KRAFTD_FIRST_SEED=N repeats those of an earlier run.
 set -eu

@@ -16,7 +16,7 @@ jobs:
         parts:
           - java runbooks two-faults advice shop
           - bug-bank simulation search dependencies fuzz
-          - build-packages faults twins monitoring limits try-packages arm64 kubernetes unprivileged
+          - build-packages faults twins monitoring limits try-packages arm64 unprivileged
     # As in ci.yml.
     container:
       image: rust:trixie
@@ -41,15 +41,17 @@ jobs:
           path: |
             target/test-long
             fuzz/artifacts
-  # This job runs outside a container, to use the runner's Docker.
+  # This job runs outside a container, to use the runner's Docker. The runner also has kind, kubectl and Helm.
   containers:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - run: docker run --rm -v "$PWD:$PWD" -w "$PWD" rust:trixie sh -c 'git config --global --add safe.directory "$PWD" && scripts/package.sh image'
       - run: scripts/try-image.sh
       - run: scripts/try-compose.sh
+      - run: kind create cluster --kubeconfig "$RUNNER_TEMP/kubeconfig" && kind load image-archive target/kraftd-*-image.tar
+      - run: KRAFTD_TEST_KUBECONFIG=$RUNNER_TEMP/kubeconfig scripts/try-kubernetes.sh
   # This job fails when Kafka has a release with something that kraftd lacks.
   newest-kafka:
     runs-on: ubuntu-latest

@@ -15,6 +15,7 @@ jobs:
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: scripts/package.sh
       - run: scripts/package.sh --arm64
+      - uses: azure/setup-helm@v4
       - name: Collect the packages
         run: |
           name=kraftd-${GITHUB_REF_NAME#v}
@@ -22,6 +23,8 @@ jobs:
           cp target/*.deb target/arm64/*.deb "target/$name.tgz" "target/$name-image.tar" packages
           cp "target/arm64/$name.tgz" "packages/$name-arm64.tgz"
           cp "target/arm64/$name-image.tar" "packages/$name-arm64-image.tar"
+          helm package charts/kraftd --destination target/chart
+          cp "target/chart/$name.tgz" "packages/$name-chart.tgz"
           cd packages && sha256sum kraftd* >SHA256SUMS
       - uses: actions/upload-artifact@v4
         with:

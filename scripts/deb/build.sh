@@ -24,6 +24,7 @@ cp -R "$files/share/man" "$files/share/bash-completion" "$files/share/fish" "$sh
 cp -R "$files/share/zsh/site-functions" "$share/zsh/vendor-completions"
 cp -R "$files/config" "$docs/examples"
 cp -R "$files"/examples/* "$docs/examples"
+cp -R "$files/charts" "$docs"
 cp "$files"/docs/*.png "$files"/docs/*.svg "$docs"
 for page in "$files"/*.md "$files"/docs/*.md "$files"/tests/*.md; do
     sed -E 's#\]\((\.\./|docs/|tests/)+#](#g' "$page" >"$docs/${page##*/}"

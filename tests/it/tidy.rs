@@ -531,6 +531,16 @@ fn the_release_of_kafka_is_named_once() {
     }
 }
 
+/// The chart takes the tag of the image from it.
+#[test]
+fn the_chart_has_the_version_of_the_program() {
+    let chart = fs::read_to_string(repository("charts/kraftd/Chart.yaml")).expect("the chart");
+    for key in ["version", "appVersion"] {
+        let line = format!("{key}: {}", env!("CARGO_PKG_VERSION"));
+        assert!(chart.lines().any(|it| it == line), "{line} is missing");
+    }
+}
+
 #[test]
 fn no_test_command_names_another_profile() {
     let mut files = pages();

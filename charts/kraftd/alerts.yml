@@ -1,0 +1,94 @@
+# Alerts for kraftd controllers, in any dialect. Name this file in `rule_files` of Prometheus.
+# The labels after `by` tell one cluster from another. If yours differ, replace them.
+groups:
+- name: kraftd
+  rules:
+  # The second term keeps the alert for an hour if no controller is scraped at all.
+  - alert: KraftdNoActiveController
+    expr: |
+      (
+        sum by (job, namespace, cluster, strimzi_io_cluster) (kafka_controller_kafkacontroller_activecontrollercount)
+        or 0 * count by (job, namespace, cluster, strimzi_io_cluster) (last_over_time(kraftd_build_info[1h]))
+      ) != 1
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: No controller can commit, or the active one is not scraped.
+      manual: docs/TROUBLESHOOTING.md#controllers-down
+
+  # An idle quorum commits twice a second, unless you change metadata.max.idle.interval.ms.
+  - alert: KraftdCommitsStalled
+    expr: min by (job, namespace, cluster, strimzi_io_cluster) (kafka_controller_kafkacontroller_lastappliedrecordlagms) > 5000
+    for: 30s
+    labels: {severity: critical}
+    annotations:
+      summary: The quorum commits nothing.
+      manual: docs/TROUBLESHOOTING.md#commits-stalled
+
+  - alert: KraftdOfflinePartitions
+    expr: max by (job, namespace, cluster, strimzi_io_cluster) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+    for: 30s
+    labels: {severity: critical}
+    annotations:
+      summary: Partitions have no leader.
+      manual: docs/TROUBLESHOOTING.md#brokers-and-partitions
+
+  - alert: KraftdPartitionsBelowMinIsr
+    expr: max by (job, namespace, cluster, strimzi_io_cluster) (kraftd_partitions_under_min_isr) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: Producers with acks=all cannot write to some partitions.
+      manual: docs/INSPECTING.md#partitions
+
+  - alert: KraftdFencedBrokers
+    expr: max by (job, namespace, cluster, strimzi_io_cluster) (kafka_controller_kafkacontroller_fencedbrokercount) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A broker is down, or cannot reach the active controller.
+      manual: docs/TROUBLESHOOTING.md#brokers-and-partitions
+
+  - alert: KraftdUncleanElection
+    expr: |
+      max by (job, namespace, cluster, strimzi_io_cluster) (
+        increase(kafka_controller_controllerstats_uncleanleaderelections_total[5m])
+        or increase(kafka_controller_controllerstats_uncleanleaderelectionspersec_total[5m])
+        or increase(kafka_controller_controllerstats_uncleanleaderelectionspersec[5m])
+      ) > 0
+    labels: {severity: critical}
+    annotations:
+      summary: A replica that was out of sync became leader, so acknowledged messages may be lost.
+      manual: docs/INSPECTING.md#partitions
+
+  - alert: KraftdFrequentElections
+    expr: |
+      max by (job, namespace, cluster, strimzi_io_cluster) (
+        delta(kafka_server_raftmetrics_current_epoch[10m]) or delta(kafka_server_raft_metrics_current_epoch[10m])
+      ) >= 4
+    labels: {severity: warning}
+    annotations:
+      summary: The leader of the quorum changes often. kraftd_elections_total shows the cause.
+      manual: docs/QUORUM.md
+
+  - alert: KraftdLiveBrokerFenced
+    expr: increase(kraftd_broker_fencings_mistaken_total[1h]) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: A live broker seemed dead, probably because of a proxy.
+      manual: docs/BROKERS.md#limits
+
+  - alert: KraftdDiskStalled
+    expr: kraftd_disk_wait_seconds > 3
+    labels: {severity: warning}
+    annotations:
+      summary: The disk of this controller is stalled.
+      manual: docs/MONITORING.md#health-checks
+
+  # For short-lived certificates, lower the 14 days.
+  - alert: KraftdCertificateExpiresSoon
+    expr: kraftd_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+    labels: {severity: warning}
+    annotations:
+      summary: A certificate of this controller expires within 14 days, or has expired.
+      manual: docs/SECURITY.md#renew-a-certificate
