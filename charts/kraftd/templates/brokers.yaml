@@ -1,7 +1,8 @@
 {{- if .Values.brokers.enabled }}
 {{- $name := print (include "kraftd.name" .) "-broker" }}
 {{- $selector := include "kraftd.selector" (list . "broker") | fromYaml | toJson }}
-{{- $keys := dict "process.roles" "broker" "listeners" "PLAINTEXT://:9092" -}}
+{{- $keys := dict "process.roles" "broker" "listeners" "PLAINTEXT://:9092" }}
+{{- $keys = merge $keys (dict "socket.connection.setup.timeout.ms" 3000 "socket.connection.setup.timeout.max.ms" 5000) -}}
 apiVersion: v1
 kind: Service
 metadata:
