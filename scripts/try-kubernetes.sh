@@ -1,7 +1,7 @@
 #!/bin/sh
 # Tests the Helm chart and docs/KUBERNETES.md in the cluster that KRAFTD_TEST_KUBECONFIG names. It creates the namespace
 # kafka there, and deletes it at the end. The nodes must have kraftd's image, and have or pull that of the brokers.
-# It needs kubectl, helm, openssl and javac, and takes about 20 minutes. Arguments name the parts to run instead of all.
+# It needs kubectl, helm, openssl and javac, and takes about 15 minutes. Arguments name the parts to run instead of all.
 set -eu
 cd "$(dirname "$0")/.."
 if [ -z "${KRAFTD_TEST_KUBECONFIG:-}" ]; then
