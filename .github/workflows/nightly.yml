@@ -19,13 +19,15 @@ jobs:
           - build-packages faults twins monitoring limits try-packages arm64 unprivileged
     # As in ci.yml.
     container:
-      image: rust:trixie
+      image: rust:bookworm
       options: --privileged --init --shm-size 4g
     steps:
       - uses: actions/checkout@v4
       # The container runs as root, and another user owns the checkout.
       - run: git config --global --add safe.directory "$PWD"
-      # Debian's Go is too old for the client libraries.
+      # Debian's Java and Go are too old.
+      - uses: actions/setup-java@v4
+        with: {distribution: temurin, java-version: 25}
       - uses: actions/setup-go@v5
         with:
           go-version-file: .go-version
@@ -47,7 +49,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-      - run: docker run --rm -v "$PWD:$PWD" -w "$PWD" rust:trixie sh -c 'git config --global --add safe.directory "$PWD" && scripts/package.sh image'
+      - run: docker run --rm -v "$PWD:$PWD" -w "$PWD" rust:bookworm sh -c 'git config --global --add safe.directory "$PWD" && scripts/package.sh image'
       - run: scripts/try-image.sh
       - run: scripts/try-compose.sh
       - run: kind create cluster --kubeconfig "$RUNNER_TEMP/kubeconfig" && kind load image-archive target/kraftd-*-image.tar
@@ -57,8 +59,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     container:
-      image: rust:trixie
+      image: rust:bookworm
       options: --init
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-java@v4
+        with: {distribution: temurin, java-version: 25}
       - run: scripts/compare-release.sh

@@ -8,7 +8,7 @@ jobs:
   package:
     runs-on: ubuntu-latest
     timeout-minutes: 90
-    container: rust:trixie
+    container: rust:bookworm
     steps:
       - uses: actions/checkout@v4
       - name: Check that the tag is the version
