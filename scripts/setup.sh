@@ -8,6 +8,7 @@
 #   --ci           for .ci/run
 #   --clients      for client libraries of other languages, together with --java
 #   --new-go       for those libraries, and for the benchmark against etcd; it only checks
+#   --old-java     for Kafka 2 with SASL
 #   --postgres     for examples/shop
 #   --musl         for a static binary
 #   --arm64        for a static arm64 binary, on another kind of machine
@@ -138,6 +139,9 @@ fi
 if [ "${1:-}" = "--systemd" ]; then
     need debootstrap debootstrap
     need systemd-nspawn systemd-container
+fi
+if [ "${1:-}" = "--old-java" ]; then
+    need "$(echo /usr/lib/jvm/java-17-*/bin/java | cut -d ' ' -f 1)" openjdk-17-jre-headless
 fi
 if [ "${1:-}" = "--postgres" ]; then
     need pg_ctlcluster postgresql python3-venv

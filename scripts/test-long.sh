@@ -191,7 +191,7 @@ export NO_SKIPS=1
 seed=${KRAFTD_FIRST_SEED:-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}
 echo "KRAFTD_FIRST_SEED=$seed. The output of each part goes to $logs."
 mkdir -p $logs
-for tools in ci new-go clients postgres browser dashboards kerberos musl image deb fuzz; do
+for tools in ci new-go old-java clients postgres browser dashboards kerberos musl image deb fuzz; do
     scripts/setup.sh --$tools
 done
 cargo test-optimised --locked --test '*' --no-run --quiet

@@ -116,11 +116,18 @@ impl OldCluster {
         );
         let login = self.zookeeper.login_option();
         let options = [SMALL_JVM, &[&log4j, &login]].concat();
-        // Kafka 2 cannot write an archive of its classes, because that needs KRaft.
-        match release.starts_with("2.") {
-            true => kafka::jvm(release, &options, main),
-            false => java(release, &options, main),
+        if !release.starts_with("2.") {
+            return java(release, &options, main);
         }
+        // Kafka 2 cannot write an archive of its classes, because that needs KRaft. Its SASL fails from Java 24 on.
+        let jvms = fs::read_dir("/usr/lib/jvm").into_iter().flatten().flatten();
+        let old = jvms
+            .map(|it| it.path())
+            .find(|it| it.to_string_lossy().contains("/java-17-"))
+            .expect("Java 17: scripts/setup.sh --old-java installs it");
+        let mut command = kafka::jvm(release, &options, main);
+        command.env("PATH", format!("{}/bin:/usr/bin:/bin", old.display()));
+        command
     }
 
     /// Runs `kafka-configs.sh --zookeeper --alter`.
