@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn only_unknown_variables_are_named() {
         let names = "KRAFTD KRAFTD_0_SERVICE_HOST KRAFTD_COLOUR KRAFTD_FENCE_DEAD_BROKER KRAFTD_FENCE_DEAD_BROKERS \
-                     KRAFTD_JAVAHOME KRAFTD_OFF KRAFTD_0_PORT_9093_TCP";
+                     KRAFTD_JAVAHOME KRAFTD_OFF KRAFTD_PORT_9093_TCP KRAFTD_SERVICE_HOST KRAFTD_0_PORT_9093_TCP";
         let variables = names
             .split(' ')
             .map(|it| (it.to_owned(), "secret".to_owned()));

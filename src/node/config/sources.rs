@@ -71,6 +71,9 @@ impl Values {
         &self,
         environment: &Environment,
     ) -> Result<BTreeMap<String, String>, Problem> {
+        if self.provided_stores.is_empty() {
+            return Ok(BTreeMap::new());
+        }
         let now = self.with_changes(&self.provided_stores, environment)?;
         let renewed = self.provided_stores.keys().filter_map(|key| {
             let value = now
@@ -87,9 +90,6 @@ impl Values {
         changes: &BTreeMap<String, String>,
         environment: &Environment,
     ) -> Result<Values, Problem> {
-        if changes.is_empty() {
-            return Ok(self.clone());
-        }
         let of_providers = self
             .set
             .iter()
