@@ -1,5 +1,6 @@
 //! Every key of `server.properties` in Kafka, sorted by name: type, default, valid values, whether it can be
-//! changed while a node runs, which nodes use it, and, if a controller uses it, a description.
+//! changed while a node runs, which nodes use it, and, if a controller uses it, a description. `+ shared` marks a key
+//! that must be the same on brokers and controllers.
 
 use super::{
     broker_keys::{BrokerKey, UpdateMode, Usage},
@@ -7,7 +8,7 @@ use super::{
 };
 
 macro_rules! broker_keys {
-    ($($name:literal $config_type:ident $default:expr, $valid:expr, $update_mode:ident, $usage:ident
+    ($($name:literal $config_type:ident $default:expr, $valid:expr, $update_mode:ident, $usage:ident $(+ $shared:ident)?
         $(, $documentation:literal)?;)*) => {
         pub const BROKER_KEYS: &[BrokerKey] = &[ $( BrokerKey {
             key: ConfigKey {
@@ -19,6 +20,7 @@ macro_rules! broker_keys {
             },
             update_mode: UpdateMode::$update_mode,
             usage: Usage::$usage,
+            is_shared: !stringify!($($shared)?).is_empty(),
         }, )* ];
     };
 }
@@ -28,14 +30,14 @@ broker_keys! {
     "add.partitions.to.txn.retry.backoff.ms" Int Some("20"), AtLeast(1), ReadOnly, Broker;
     "advertised.listeners" List None, NonEmptyParts, ReadOnly, Controller,
         "The address that other nodes connect to, if it is not the one in listeners.";
-    "alter.config.policy.class.name" Class None, Anything, ReadOnly, JavaClass,
+    "alter.config.policy.class.name" Class None, Anything, ReadOnly, JavaClass + shared,
         "Decides which configurations may be set.";
     "alter.log.dirs.replication.quota.window.num" Int Some("11"), AtLeast(1), ReadOnly, Broker;
     "alter.log.dirs.replication.quota.window.size.seconds" Int Some("1"), AtLeast(1), ReadOnly, Broker;
     "authorizer.class.name" String Some(""), NotNull, ReadOnly, Controller,
         "Decides which requests are allowed. kraftd knows org.apache.kafka.metadata.authorizer.StandardAuthorizer.";
     "auto.create.topics.enable" Boolean Some("true"), Anything, ReadOnly, Broker;
-    "auto.leader.rebalance.enable" Boolean Some("true"), Anything, ReadOnly, Controller,
+    "auto.leader.rebalance.enable" Boolean Some("true"), Anything, ReadOnly, Controller + shared,
         "Whether the preferred replicas become leaders again without a request.";
     "background.threads" Int Some("10"), AtLeast(1), ClusterWide, JavaController;
     "broker.heartbeat.interval.ms" Int Some("2000"), Anything, ReadOnly, Controller,
@@ -43,7 +45,7 @@ broker_keys! {
     "broker.id" Int Some("-1"), Anything, ReadOnly, Controller,
         "The old name of node.id. If both are set, they must be equal.";
     "broker.rack" String None, Anything, ReadOnly, Broker;
-    "broker.session.timeout.ms" Int Some("9000"), Anything, ReadOnly, Controller,
+    "broker.session.timeout.ms" Int Some("9000"), Anything, ReadOnly, Controller + shared,
         "How long a broker may be silent before it is fenced.";
     "client.quota.callback.class" Class None, Anything, ReadOnly, JavaClass,
         "Decides which quota a client has.";
@@ -90,26 +92,26 @@ broker_keys! {
         "The pause before a failed request to another controller is repeated.";
     "controller.quorum.voters" List Some(""), Addresses, ReadOnly, Controller,
         "All controllers as id@host:port, the same on every node.";
-    "controller.quota.window.num" Int Some("11"), AtLeast(1), ReadOnly, Controller,
+    "controller.quota.window.num" Int Some("11"), AtLeast(1), ReadOnly, Controller + shared,
         "How many windows controller_mutation_rate covers. In this time, a client may create and delete partitions at any pace.";
-    "controller.quota.window.size.seconds" Int Some("1"), AtLeast(1), ReadOnly, Controller,
+    "controller.quota.window.size.seconds" Int Some("1"), AtLeast(1), ReadOnly, Controller + shared,
         "The length of such a window.";
     "controller.socket.timeout.ms" Int Some("30000"), Anything, ReadOnly, JavaController;
     "cordoned.log.dirs" List Some(""), Parts, PerBroker, Broker;
-    "create.topic.policy.class.name" Class None, Anything, ReadOnly, JavaClass,
+    "create.topic.policy.class.name" Class None, Anything, ReadOnly, JavaClass + shared,
         "Decides which topics may be created.";
-    "default.replication.factor" Int Some("1"), Anything, ReadOnly, Controller,
+    "default.replication.factor" Int Some("1"), Anything, ReadOnly, Controller + shared,
         "The number of replicas of a topic that is created without one.";
-    "delegation.token.expiry.check.interval.ms" Long Some("3600000"), AtLeast(1), ReadOnly, Controller,
+    "delegation.token.expiry.check.interval.ms" Long Some("3600000"), AtLeast(1), ReadOnly, Controller + shared,
         "How often expired delegation tokens are removed.";
-    "delegation.token.expiry.time.ms" Long Some("86400000"), AtLeast(1), ReadOnly, Controller,
+    "delegation.token.expiry.time.ms" Long Some("86400000"), AtLeast(1), ReadOnly, Controller + shared,
         "How long a delegation token is valid until it is renewed.";
-    "delegation.token.max.lifetime.ms" Long Some("604800000"), AtLeast(1), ReadOnly, Controller,
+    "delegation.token.max.lifetime.ms" Long Some("604800000"), AtLeast(1), ReadOnly, Controller + shared,
         "How long a delegation token can be renewed.";
-    "delegation.token.secret.key" Password None, Anything, ReadOnly, Controller,
+    "delegation.token.secret.key" Password None, Anything, ReadOnly, Controller + shared,
         "The secret for delegation tokens. Without it, there are none. All brokers and controllers need the same.";
     "delete.records.purgatory.purge.interval.requests" Int Some("1"), Anything, ReadOnly, Broker;
-    "delete.topic.enable" Boolean Some("true"), Anything, ReadOnly, Controller,
+    "delete.topic.enable" Boolean Some("true"), Anything, ReadOnly, Controller + shared,
         "Whether topics may be deleted.";
     "early.start.listeners" List None, Parts, ReadOnly, Controller,
         "Names that must be in listeners. The listeners of a controller open as soon as it can serve.";
@@ -122,24 +124,24 @@ broker_keys! {
         "The default of the group setting consumer.assignment.interval.ms.";
     "group.consumer.assignor.offload.enable" Boolean Some("true"), Anything, ClusterWide, Broker;
     "group.consumer.assignors" List Some("uniform,range"), NonEmptyParts, ReadOnly, Broker;
-    "group.consumer.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller,
+    "group.consumer.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller + shared,
         "The default of the group setting consumer.heartbeat.interval.ms.";
-    "group.consumer.max.assignment.interval.ms" Int Some("15000"), AtLeast(0), ReadOnly, Controller,
+    "group.consumer.max.assignment.interval.ms" Int Some("15000"), AtLeast(0), ReadOnly, Controller + shared,
         "The highest value that a group may have for consumer.assignment.interval.ms.";
-    "group.consumer.max.heartbeat.interval.ms" Int Some("15000"), AtLeast(1), ReadOnly, Controller,
+    "group.consumer.max.heartbeat.interval.ms" Int Some("15000"), AtLeast(1), ReadOnly, Controller + shared,
         "The highest value that a group may have for consumer.heartbeat.interval.ms.";
-    "group.consumer.max.session.timeout.ms" Int Some("60000"), AtLeast(1), ReadOnly, Controller,
+    "group.consumer.max.session.timeout.ms" Int Some("60000"), AtLeast(1), ReadOnly, Controller + shared,
         "The highest value that a group may have for consumer.session.timeout.ms.";
     "group.consumer.max.size" Int Some("2147483647"), AtLeast(1), ReadOnly, Broker;
     "group.consumer.migration.policy" String Some("bidirectional"), WordInAnyCase(&["DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"]), ReadOnly, Broker;
-    "group.consumer.min.assignment.interval.ms" Int Some("0"), AtLeast(0), ReadOnly, Controller,
+    "group.consumer.min.assignment.interval.ms" Int Some("0"), AtLeast(0), ReadOnly, Controller + shared,
         "The lowest value that a group may have for consumer.assignment.interval.ms.";
-    "group.consumer.min.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller,
+    "group.consumer.min.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller + shared,
         "The lowest value that a group may have for consumer.heartbeat.interval.ms.";
-    "group.consumer.min.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller,
+    "group.consumer.min.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller + shared,
         "The lowest value that a group may have for consumer.session.timeout.ms.";
     "group.consumer.regex.refresh.interval.ms" Int Some("600000"), AtLeast(10_000), ReadOnly, Broker;
-    "group.consumer.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller,
+    "group.consumer.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller + shared,
         "The default of the group setting consumer.session.timeout.ms.";
     "group.coordinator.append.linger.ms" Int Some("-1"), AtLeast(-1), ReadOnly, Broker;
     "group.coordinator.background.threads" Int Some("2"), AtLeast(1), ReadOnly, Broker;
@@ -157,77 +159,77 @@ broker_keys! {
     "group.share.delivery.count.limit" Int Some("5"), Between(2, 10), ReadOnly, Controller,
         "The default of the group setting share.delivery.count.limit.";
     "group.share.dlq.manager.class.name" String Some("org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager"), Anything, ReadOnly, Broker;
-    "group.share.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller,
+    "group.share.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller + shared,
         "The default of the group setting share.heartbeat.interval.ms.";
     "group.share.initialize.retry.interval.ms" Int Some("30000"), AtLeast(1), ReadOnly, Broker;
-    "group.share.max.assignment.interval.ms" Int Some("15000"), AtLeast(0), ReadOnly, Controller,
+    "group.share.max.assignment.interval.ms" Int Some("15000"), AtLeast(0), ReadOnly, Controller + shared,
         "The highest value that a group may have for share.assignment.interval.ms.";
-    "group.share.max.delivery.count.limit" Int Some("10"), Between(5, 25), ReadOnly, Controller,
+    "group.share.max.delivery.count.limit" Int Some("10"), Between(5, 25), ReadOnly, Controller + shared,
         "The highest value that a group may have for share.delivery.count.limit.";
-    "group.share.max.heartbeat.interval.ms" Int Some("15000"), AtLeast(1), ReadOnly, Controller,
+    "group.share.max.heartbeat.interval.ms" Int Some("15000"), AtLeast(1), ReadOnly, Controller + shared,
         "The highest value that a group may have for share.heartbeat.interval.ms.";
-    "group.share.max.partition.max.record.locks" Int Some("4000"), Between(2000, 10_000), ReadOnly, Controller,
+    "group.share.max.partition.max.record.locks" Int Some("4000"), Between(2000, 10_000), ReadOnly, Controller + shared,
         "The highest value that a group may have for share.partition.max.record.locks.";
-    "group.share.max.record.lock.duration.ms" Int Some("60000"), Between(30_000, 3_600_000), ReadOnly, Controller,
+    "group.share.max.record.lock.duration.ms" Int Some("60000"), Between(30_000, 3_600_000), ReadOnly, Controller + shared,
         "The highest value that a group may have for share.record.lock.duration.ms.";
-    "group.share.max.session.timeout.ms" Int Some("60000"), AtLeast(1), ReadOnly, Controller,
+    "group.share.max.session.timeout.ms" Int Some("60000"), AtLeast(1), ReadOnly, Controller + shared,
         "The highest value that a group may have for share.session.timeout.ms.";
     "group.share.max.share.sessions" Int Some("2000"), AtLeast(1), ReadOnly, Broker;
     "group.share.max.size" Int Some("200"), Between(1, 1000), ReadOnly, Broker;
-    "group.share.min.assignment.interval.ms" Int Some("0"), AtLeast(0), ReadOnly, Controller,
+    "group.share.min.assignment.interval.ms" Int Some("0"), AtLeast(0), ReadOnly, Controller + shared,
         "The lowest value that a group may have for share.assignment.interval.ms.";
-    "group.share.min.delivery.count.limit" Int Some("2"), Between(2, 5), ReadOnly, Controller,
+    "group.share.min.delivery.count.limit" Int Some("2"), Between(2, 5), ReadOnly, Controller + shared,
         "The lowest value that a group may have for share.delivery.count.limit.";
-    "group.share.min.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller,
+    "group.share.min.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller + shared,
         "The lowest value that a group may have for share.heartbeat.interval.ms.";
-    "group.share.min.partition.max.record.locks" Int Some("100"), Between(100, 2000), ReadOnly, Controller,
+    "group.share.min.partition.max.record.locks" Int Some("100"), Between(100, 2000), ReadOnly, Controller + shared,
         "The lowest value that a group may have for share.partition.max.record.locks.";
-    "group.share.min.record.lock.duration.ms" Int Some("15000"), Between(1000, 30_000), ReadOnly, Controller,
+    "group.share.min.record.lock.duration.ms" Int Some("15000"), Between(1000, 30_000), ReadOnly, Controller + shared,
         "The lowest value that a group may have for share.record.lock.duration.ms.";
-    "group.share.min.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller,
+    "group.share.min.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller + shared,
         "The lowest value that a group may have for share.session.timeout.ms.";
     "group.share.partition.max.record.locks" Int Some("2000"), Between(100, 10_000), ReadOnly, Controller,
         "The default of the group setting share.partition.max.record.locks.";
     "group.share.persister.class.name" String Some("org.apache.kafka.server.share.persister.DefaultStatePersister"), Anything, ReadOnly, Broker;
     "group.share.record.lock.duration.ms" Int Some("30000"), Between(1000, 3_600_000), ReadOnly, Controller,
         "The default of the group setting share.record.lock.duration.ms.";
-    "group.share.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller,
+    "group.share.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller + shared,
         "The default of the group setting share.session.timeout.ms.";
     "group.streams.acceptable.recovery.lag" Long Some("10000"), AtLeast(0), ReadOnly, Broker;
     "group.streams.assignment.interval.ms" Int Some("1000"), AtLeast(0), ClusterWide, Controller,
         "The default of the group setting streams.assignment.interval.ms.";
     "group.streams.assignor.offload.enable" Boolean Some("true"), Anything, ClusterWide, Broker;
-    "group.streams.assignors" List Some("sticky"), NonEmptyParts, ReadOnly, Controller,
+    "group.streams.assignors" List Some("sticky"), NonEmptyParts, ReadOnly, Controller + shared,
         "The values that a group may have for streams.assignor.name. The first one is the default.";
-    "group.streams.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller,
+    "group.streams.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller + shared,
         "The default of the group setting streams.heartbeat.interval.ms.";
     "group.streams.initial.rebalance.delay.ms" Int Some("3000"), AtLeast(0), ReadOnly, Controller,
         "The default of the group setting streams.initial.rebalance.delay.ms.";
-    "group.streams.max.assignment.interval.ms" Int Some("15000"), AtLeast(0), ReadOnly, Controller,
+    "group.streams.max.assignment.interval.ms" Int Some("15000"), AtLeast(0), ReadOnly, Controller + shared,
         "The highest value that a group may have for streams.assignment.interval.ms.";
-    "group.streams.max.heartbeat.interval.ms" Int Some("15000"), AtLeast(1), ReadOnly, Controller,
+    "group.streams.max.heartbeat.interval.ms" Int Some("15000"), AtLeast(1), ReadOnly, Controller + shared,
         "The highest value that a group may have for streams.heartbeat.interval.ms.";
-    "group.streams.max.session.timeout.ms" Int Some("60000"), AtLeast(1), ReadOnly, Controller,
+    "group.streams.max.session.timeout.ms" Int Some("60000"), AtLeast(1), ReadOnly, Controller + shared,
         "The highest value that a group may have for streams.session.timeout.ms.";
     "group.streams.max.size" Int Some("2147483647"), AtLeast(1), ReadOnly, Broker;
-    "group.streams.max.standby.replicas" Int Some("2"), AtLeast(0), ReadOnly, Controller,
+    "group.streams.max.standby.replicas" Int Some("2"), AtLeast(0), ReadOnly, Controller + shared,
         "The highest value that a group may have for streams.num.standby.replicas.";
-    "group.streams.max.warmup.replicas" Int Some("20"), AtLeast(0), ReadOnly, Controller,
+    "group.streams.max.warmup.replicas" Int Some("20"), AtLeast(0), ReadOnly, Controller + shared,
         "The highest value that a group may have for streams.num.warmup.replicas.";
-    "group.streams.min.assignment.interval.ms" Int Some("0"), AtLeast(0), ReadOnly, Controller,
+    "group.streams.min.assignment.interval.ms" Int Some("0"), AtLeast(0), ReadOnly, Controller + shared,
         "The lowest value that a group may have for streams.assignment.interval.ms.";
-    "group.streams.min.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller,
+    "group.streams.min.heartbeat.interval.ms" Int Some("5000"), AtLeast(1), ReadOnly, Controller + shared,
         "The lowest value that a group may have for streams.heartbeat.interval.ms.";
-    "group.streams.min.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller,
+    "group.streams.min.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller + shared,
         "The lowest value that a group may have for streams.session.timeout.ms.";
-    "group.streams.min.task.offset.interval.ms" Int Some("15000"), AtLeast(1), ReadOnly, Controller,
+    "group.streams.min.task.offset.interval.ms" Int Some("15000"), AtLeast(1), ReadOnly, Controller + shared,
         "The lowest value that a group may have for streams.task.offset.interval.ms.";
     "group.streams.num.standby.replicas" Int Some("0"), AtLeast(0), ReadOnly, Controller,
         "The default of the group setting streams.num.standby.replicas.";
     "group.streams.num.warmup.replicas" Int Some("2"), AtLeast(0), ReadOnly, Broker;
     "group.streams.rack.aware.assignment.tags" List Some(""), Parts, ReadOnly, Controller,
         "The default of the group setting streams.rack.aware.assignment.tags.";
-    "group.streams.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller,
+    "group.streams.session.timeout.ms" Int Some("45000"), AtLeast(1), ReadOnly, Controller + shared,
         "The default of the group setting streams.session.timeout.ms.";
     "group.streams.task.offset.interval.ms" Int Some("60000"), AtLeast(1), ReadOnly, Broker;
     "group.streams.topology.description.plugin.class" Class None, Anything, ReadOnly, Broker;
@@ -238,7 +240,7 @@ broker_keys! {
     "internal.metadata.max.batch.size.in.bytes" Int Some("8388608"), Anything, ReadOnly, JavaController;
     "kafka.metrics.polling.interval.secs" Int Some("10"), AtLeast(1), ReadOnly, JavaController;
     "kafka.metrics.reporters" List Some(""), Parts, ReadOnly, JavaController;
-    "leader.imbalance.check.interval.seconds" Long Some("300"), AtLeast(1), ReadOnly, Controller,
+    "leader.imbalance.check.interval.seconds" Long Some("300"), AtLeast(1), ReadOnly, Controller + shared,
         "How often all preferred replicas become leaders again. If it is not set, a broker also gets its partitions soon after a maintenance, drain or rebalance.";
     "listener.security.protocol.map" String Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Anything, PerBroker, Controller,
         "The security protocol of each listener. kraftd serves all four.";
@@ -348,13 +350,13 @@ broker_keys! {
     "metrics.num.samples" Int Some("2"), AtLeast(1), ReadOnly, JavaController;
     "metrics.recording.level" String Some("INFO"), Anything, ReadOnly, JavaController;
     "metrics.sample.window.ms" Long Some("30000"), AtLeast(1), ReadOnly, JavaController;
-    "min.insync.replicas" Int Some("1"), AtLeast(1), ClusterWide, Controller,
+    "min.insync.replicas" Int Some("1"), AtLeast(1), ClusterWide, Controller + shared,
         "The number of in-sync replicas that a write with acks=all needs, unless the topic sets its own.";
     "node.id" Int None, AtLeast(0), ReadOnly, Controller,
         "The id of this node. No other broker or controller of the cluster may have it.";
     "num.io.threads" Int Some("8"), AtLeast(1), ClusterWide, JavaController;
     "num.network.threads" Int Some("3"), AtLeast(1), ClusterWide, JavaController;
-    "num.partitions" Int Some("1"), AtLeast(1), ReadOnly, Controller,
+    "num.partitions" Int Some("1"), AtLeast(1), ReadOnly, Controller + shared,
         "The number of partitions of a topic that is created without one.";
     "num.recovery.threads.per.data.dir" Int Some("2"), AtLeast(1), ClusterWide, Broker;
     "num.replica.alter.log.dirs.threads" Int None, Anything, ReadOnly, Broker;
@@ -410,7 +412,7 @@ broker_keys! {
     "remote.log.storage.manager.class.name" String None, NotEmpty, ReadOnly, Broker;
     "remote.log.storage.manager.class.path" String None, Anything, ReadOnly, Broker;
     "remote.log.storage.manager.impl.prefix" String Some("rsm.config."), NotEmpty, ReadOnly, Broker;
-    "remote.log.storage.system.enable" Boolean Some("false"), Anything, ReadOnly, Controller,
+    "remote.log.storage.system.enable" Boolean Some("false"), Anything, ReadOnly, Controller + shared,
         "Whether topics may use tiered storage (remote.storage.enable).";
     "replica.fetch.backoff.ms" Int Some("1000"), AtLeast(0), ReadOnly, Broker;
     "replica.fetch.max.bytes" Int Some("1048576"), AtLeast(0), ReadOnly, Broker;
@@ -578,9 +580,9 @@ broker_keys! {
     "transaction.state.log.segment.bytes" Int Some("104857600"), AtLeast(1), ReadOnly, Broker;
     "transaction.two.phase.commit.enable" Boolean Some("false"), Anything, ReadOnly, Broker;
     "transactional.id.expiration.ms" Int Some("604800000"), AtLeast(1), ReadOnly, Broker;
-    "unclean.leader.election.enable" Boolean Some("false"), Anything, ClusterWide, Controller,
+    "unclean.leader.election.enable" Boolean Some("false"), Anything, ClusterWide, Controller + shared,
         "Whether a replica that is not in sync may become leader, unless the topic sets its own.";
-    "unclean.leader.election.interval.ms" Long Some("300000"), AtLeast(1), ReadOnly, Controller,
+    "unclean.leader.election.interval.ms" Long Some("300000"), AtLeast(1), ReadOnly, Controller + shared,
         "How often partitions without a leader get one that is not in sync, if that is allowed.";
     "unstable.api.versions.enable" Boolean Some("false"), Anything, ReadOnly, JavaController;
     "unstable.feature.versions.enable" Boolean Some("false"), Anything, ReadOnly, Controller,

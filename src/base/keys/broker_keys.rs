@@ -16,23 +16,6 @@ pub enum UpdateMode {
     ClusterWide,
 }
 
-/// Settings that people put into the files of brokers, although the active controller decides by its own.
-pub const DECIDED_BY_CONTROLLERS: &[&str] = &[
-    "alter.config.policy.class.name",
-    "auto.leader.rebalance.enable",
-    "broker.session.timeout.ms",
-    "create.topic.policy.class.name",
-    "default.replication.factor",
-    "delegation.token.secret.key",
-    "delete.topic.enable",
-    "leader.imbalance.check.interval.seconds",
-    "min.insync.replicas",
-    "num.partitions",
-    "remote.log.storage.system.enable",
-    "unclean.leader.election.enable",
-    "unclean.leader.election.interval.ms",
-];
-
 /// Which nodes use a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Usage {
@@ -60,6 +43,8 @@ pub struct BrokerKey {
     pub key: ConfigKey,
     pub update_mode: UpdateMode,
     pub usage: Usage,
+    /// Whether the active controller decides by its own value, although people put the key into the files of brokers.
+    pub is_shared: bool,
 }
 
 impl BrokerKey {

@@ -126,10 +126,11 @@ impl Options {
         direct.or(other).map(String::as_str)
     }
 
-    /// Returns the value of a broker key in the file, or Kafka's default.
+    /// Returns the value of a broker key in the file, or Kafka's default, for the decision on a request.
     pub(super) fn broker_config(&self, name: &str) -> Option<&str> {
-        let default = || BrokerKey::named(name)?.key.default;
-        self.static_config(name).or_else(default)
+        let known = BrokerKey::named(name)?;
+        assert!(known.is_shared, "the table must mark {name} as shared");
+        self.static_config(name).or(known.key.default)
     }
 
     /// Returns the file's value for topics that do not set a key.

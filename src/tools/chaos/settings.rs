@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use kraftd_base::{
-    keys::broker_keys::{BrokerKey, DECIDED_BY_CONTROLLERS, Usage},
+    keys::broker_keys::{BrokerKey, Usage},
     properties::escape,
 };
 use kraftd_node::config::{Environment, OWN_KEYS, values::Values};
@@ -124,7 +124,7 @@ fn of_role(options: &Options, is_broker: bool) -> &[Property] {
 
 /// Whether both roles get this key, unless the user gives each its own value.
 fn is_shared(key: &str) -> bool {
-    DECIDED_BY_CONTROLLERS.contains(&key)
+    BrokerKey::named(key).is_some_and(|it| it.is_shared)
 }
 
 /// Returns the replication factor and `min.insync.replicas`.

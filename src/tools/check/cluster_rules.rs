@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kraftd_base::keys::broker_keys::{BROKER_KEYS, DECIDED_BY_CONTROLLERS, Usage};
+use kraftd_base::keys::broker_keys::{BROKER_KEYS, Usage};
 use kraftd_node::config::{
     ELECT_REPLACED_REPLICAS, FENCE_DEAD_BROKERS, HTTP_LISTENER, Voter, address_mismatch,
     listeners::{Listener, is_any},
@@ -491,9 +491,10 @@ fn same_settings(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
     }
 }
 
-/// Reports each such setting once, if a broker sets it and a controller has another value.
+/// Reports each shared setting once, if a broker sets it and a controller has another value.
 fn settings_on_brokers_only(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
-    for key in DECIDED_BY_CONTROLLERS {
+    let shared = BROKER_KEYS.iter().filter(|known| known.is_shared);
+    for key in shared.map(|known| known.key.name) {
         let value = |node: &CheckedNode| node.values.text(key).unwrap_or_default().to_owned();
         let brokers = nodes
             .iter()
