@@ -33,6 +33,13 @@ pub struct Arguments {
     /// Only changes that concern these brokers.
     #[arg(long = "broker", value_name = "ID", value_delimiter = ',', value_parser = broker_ids::parse)]
     brokers: Vec<NodeId>,
+    /// Only changes that these users have made, such as alice or User:alice. Repeat the option for each. It needs the
+    /// host of a controller.
+    #[arg(long = "user", value_name = "NAME")]
+    users: Vec<String>,
+    /// Only changes of these kinds, such as topicDeleted, setting, acl or credential. A wrong kind lists all.
+    #[arg(long = "kind", value_name = "KIND", value_delimiter = ',', value_parser = kind)]
+    kinds: Vec<Kind>,
     /// Only changes of the last 90m, 12h or 2d, or since a time in UTC: 2026-03-01 or "2026-03-01 14:30".
     #[arg(long, value_name = "TIME", value_parser = since_ms)]
     since: Option<i64>,
@@ -93,6 +100,12 @@ pub fn run(arguments: &Arguments) -> Outcome {
     let cluster = arguments.target.cluster("history")?;
     let known = match stored(&cluster, arguments)? {
         Some(known) => known,
+        None if !arguments.users.is_empty() => {
+            return fail!(
+                "The leader's log does not name users. Run the command with --user on the host of a kraftd \
+                 controller, and without --bootstrap-controller."
+            );
+        }
         None => in_log(&cluster, arguments)?,
     };
     let mut selected = known.changes.iter();
@@ -136,8 +149,14 @@ impl Arguments {
             .as_ref()
             .is_some_and(|it| self.topics.contains(it));
         let is_of_broker = what.brokers.iter().any(|id| self.brokers.contains(id));
-        let matches =
-            (self.topics.is_empty() || is_of_topic) && (self.brokers.is_empty() || is_of_broker);
+        let is_by_user = origin.author.as_ref().is_some_and(|author| {
+            let names = [Some(&*author.user), author.user.strip_prefix("User:")];
+            self.users.iter().any(|it| names.contains(&Some(it)))
+        });
+        let matches = (self.topics.is_empty() || is_of_topic)
+            && (self.brokers.is_empty() || is_of_broker)
+            && (self.users.is_empty() || is_by_user)
+            && (self.kinds.is_empty() || self.kinds.contains(&what.kind));
         (matches || what.kind == Kind::Gap) && self.since.is_none_or(|ms| origin.time_ms >= ms)
     }
 }
@@ -174,6 +193,12 @@ fn in_log<'a>(cluster: &Cluster, arguments: &'a Arguments) -> Outcome<Selection<
     // The changes of a transaction come only at its end.
     selection.changes.sort_by_key(|it| it.origin.offset);
     Ok(selection)
+}
+
+/// Parses a kind as the JSON has it. The error lists all kinds.
+fn kind(text: &str) -> Result<Kind, String> {
+    serde_json::from_value(json!(text))
+        .map_err(|error| error.to_string().replace("variant", "kind"))
 }
 
 /// Parses the value of `--since` into milliseconds since 1970.

@@ -8,7 +8,7 @@ use kraftd_base::words::counted;
 use kraftd_metadata::{
     State,
     changes::Author,
-    partitions::{LeaderRecoveryState, NO_LEADER_CHANGE, NO_RECOVERY_CHANGE, Partition},
+    partitions::{NO_LEADER_CHANGE, Partition},
     replaced_leaders::ReplacedLeaders,
     topics::TopicIdPartition,
 };
@@ -61,12 +61,10 @@ impl Decisions {
         if let Some(replaced_leaders) = self.replaced_leaders.with(state, change) {
             self.replaced_leaders = replaced_leaders;
         }
-        let recovery_state = match change.leader_recovery_state {
-            NO_RECOVERY_CHANGE => before.leader_recovery_state.code(),
-            state => state,
-        };
-        let is_new = change.leader.known().is_some() && change.leader.known() != before.leader;
-        if is_new && recovery_state == LeaderRecoveryState::Recovering.code() {
+        if before
+            .merge(change)
+            .is_ok_and(|after| before.elects_uncleanly(&after))
+        {
             self.unclean_count += 1;
             if self.unclean.len() < MAX_LINES {
                 self.unclean.push((key, difference(&before, change)));

@@ -64,11 +64,13 @@ pub(super) fn quota(state: &State, record: &ClientQuotaRecord) -> Option<What> {
     })
 }
 
-pub(super) fn password_set(state: &State, record: &UserScramCredentialRecord) -> What {
-    match state.scram.get(record.mechanism, &record.name) {
-        Some(_) => password(record.mechanism, &record.name, "changed"),
-        None => password(record.mechanism, &record.name, "set"),
-    }
+pub(super) fn password_set(state: &State, record: &UserScramCredentialRecord) -> Option<What> {
+    let event = match state.scram.get(record.mechanism, &record.name) {
+        Some(old) if old == record => return None,
+        Some(_) => "changed",
+        None => "set",
+    };
+    Some(password(record.mechanism, &record.name, event))
 }
 
 pub(super) fn password_removed(record: &RemoveUserScramCredentialRecord) -> What {
@@ -82,11 +84,13 @@ fn password(mechanism: i8, user: &str, event: &str) -> What {
     What::new(Kind::Credential, text)
 }
 
-pub(super) fn token_set(state: &State, record: &DelegationTokenRecord) -> What {
-    match state.tokens.get(&record.token_id) {
-        Some(_) => token(record, "got a new expiry time"),
-        None => token(record, "was created"),
-    }
+pub(super) fn token_set(state: &State, record: &DelegationTokenRecord) -> Option<What> {
+    let event = match state.tokens.get(&record.token_id) {
+        Some(old) if old == record => return None,
+        Some(_) => "got a new expiry time",
+        None => "was created",
+    };
+    Some(token(record, event))
 }
 
 pub(super) fn token_removed(state: &State, record: &RemoveDelegationTokenRecord) -> Option<What> {

@@ -1,7 +1,8 @@
 //! Puts records into words, for `kraftd history` and for the log of administrative changes.
 //!
-//! A [`Narrator`] follows a replay, because a record does not say what it replaces. It leaves out what happens all the
-//! time: changes of ISRs, clean elections and producer ids. It never shows a secret, and escapes the text of users.
+//! A [`Narrator`] follows a replay, because a record does not say what it replaces. It leaves out records that change
+//! nothing, and what happens all the time: changes of ISRs, clean elections and producer ids. It never shows a secret,
+//! and escapes the text of users.
 
 mod access;
 mod brokers;
@@ -244,7 +245,7 @@ impl ReplayHook for Narrator {
                 stored_plan::describe(record).map(|text| What::new(Kind::Setting, text))
             }
             Config(record) => settings::changed(state, record),
-            FeatureLevel(record) => Some(settings::feature(state, record)),
+            FeatureLevel(record) => settings::feature(state, record),
             RegisterBroker(record) => brokers::registered(state, record),
             UnregisterBroker(record) => Some(brokers::unregistered(record.broker_id)),
             BrokerRegistrationChange(record) => brokers::changed(state, record),
@@ -257,9 +258,9 @@ impl ReplayHook for Narrator {
             AccessControlEntry(record) => Some(access::acl_added(record)),
             RemoveAccessControlEntry(record) => access::acl_removed(state, record),
             ClientQuota(record) => access::quota(state, record),
-            UserScramCredential(record) => Some(access::password_set(state, record)),
+            UserScramCredential(record) => access::password_set(state, record),
             RemoveUserScramCredential(record) => Some(access::password_removed(record)),
-            DelegationToken(record) => Some(access::token_set(state, record)),
+            DelegationToken(record) => access::token_set(state, record),
             RemoveDelegationToken(record) => access::token_removed(state, record),
             BeginTransaction(_) => {
                 self.sum_up(state);
@@ -308,13 +309,13 @@ fn control_text(record: &ControlRecord) -> Option<String> {
     }
 }
 
-/// Says how a value has changed, or returns `None` if it was not set and is not set.
+/// Says how a value has changed, or returns `None` if it has not.
 fn difference(old: Option<String>, new: Option<String>) -> Option<String> {
     Some(match (old, new) {
         (None, None) => return None,
+        (Some(old), Some(new)) if old == new => return None,
         (None, Some(new)) => format!("was set to {new}"),
         (Some(old), None) => format!("was removed (it was {old})"),
-        (Some(old), Some(new)) if old == new => format!("was set to {new} again"),
         (Some(old), Some(new)) => format!("was changed from {old} to {new}"),
     })
 }

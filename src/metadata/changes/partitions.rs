@@ -12,7 +12,7 @@ use super::{Change, Kind, Origin, What, settings};
 use crate::{
     State,
     configs::ResourceType,
-    partitions::{LeaderRecoveryState::Recovered, NO_LEADER_CHANGE, Partition},
+    partitions::{NO_LEADER_CHANGE, Partition},
     topics::TopicIdPartition,
 };
 
@@ -157,13 +157,10 @@ impl Events {
 }
 
 fn leader_event(before: &Partition, after: &Partition, is_requested: bool) -> Option<Kind> {
-    let had_all = |id: &NodeId| before.isr.contains(id) || before.elr.contains(id);
-    // A replica that completes a reassignment joins the ISR and leads in one record.
-    let has_caught_up = before.leader.is_some() && after.leader_recovery_state == Recovered;
     match (before.leader, after.leader) {
         (old, new) if old == new => None,
         (_, None) => Some(Kind::LeaderLost),
-        (_, Some(new)) if !had_all(&new) && !has_caught_up => Some(Kind::UncleanElection),
+        _ if before.elects_uncleanly(after) => Some(Kind::UncleanElection),
         (None, Some(_)) => Some(Kind::LeaderRegained),
         (Some(_), Some(_)) => is_requested.then_some(Kind::LeaderElected),
     }

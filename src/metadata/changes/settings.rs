@@ -37,9 +37,13 @@ pub(super) fn changed(state: &State, record: &ConfigRecord) -> Option<What> {
         false => shown(is_secret, key, value),
     };
     let values = [state.configs.get(&resource, key), record.value.as_deref()];
+    if values[0] == values[1] {
+        return None;
+    }
     let [old, new] = values.map(|it| it.map(shown));
-    let is_hidden = is_secret || (old == new && values[0] != values[1]);
     let in_text = |value: &Option<String>| value.as_deref().map(escaped);
+    // Long values are cut, and credentials in a URL are left out.
+    let is_hidden = is_secret || in_text(&old) == in_text(&new);
     let owner = match resource_type {
         ResourceType::TOPIC => format!("topic {}", escaped(name)),
         ResourceType::BROKER if name.is_empty() => "all brokers".to_owned(),
@@ -94,22 +98,26 @@ fn shown(is_secret: bool, key: &str, value: &str) -> String {
     }
 }
 
-pub(super) fn feature(state: &State, record: &FeatureLevelRecord) -> What {
+pub(super) fn feature(state: &State, record: &FeatureLevelRecord) -> Option<What> {
+    let level = state.features.level(&record.name);
+    if level == record.feature_level {
+        return None;
+    }
     let named = |level: i16| {
         let version = (record.name == METADATA_VERSION).then_some(MetadataVersion(level));
         let name = version.and_then(MetadataVersion::name);
         name.map_or(level.to_string(), str::to_owned)
     };
-    let old = Some(state.features.level(&record.name)).filter(|level| *level > 0);
+    let old = Some(level).filter(|level| *level > 0);
     let setting = Setting {
         key: record.name.clone(),
         old: old.map(named),
         new: Some(named(record.feature_level)),
     };
-    let difference = difference(setting.old.clone(), setting.new.clone()).unwrap_or_default();
+    let difference = difference(setting.old.clone(), setting.new.clone())?;
     let text = format!("feature {} {difference}", escaped(&record.name));
-    What {
+    Some(What {
         setting: Some(setting),
         ..What::new(Kind::Feature, text)
-    }
+    })
 }

@@ -254,18 +254,38 @@ impl<'a> Partition<'a> {
         !self.removing_replicas.is_empty() || !self.adding_replicas.is_empty()
     }
 
-    /// Returns the number of replicas in sync if the partition is under-replicated. Without a leader, none is in sync.
-    /// As in Kafka, replicas that a reassignment adds are not missed.
-    #[inline]
-    pub fn short_isr_size(&self) -> Option<usize> {
-        let expected = self
-            .replicas
+    /// Returns the number of replicas that should be in sync. As in Kafka, those that a reassignment adds do not count.
+    pub(crate) fn expected_isr_size(&self) -> usize {
+        self.replicas
             .len()
-            .saturating_sub(self.adding_replicas.len());
+            .saturating_sub(self.adding_replicas.len())
+    }
+
+    /// Returns the number of replicas in sync if the partition is under-replicated. Without a leader, none is in sync.
+    pub fn short_isr_size(&self) -> Option<usize> {
         match self.leader {
-            Some(_) => Some(self.isr.len()).filter(|size| *size < expected),
+            Some(_) => Some(self.isr.len()).filter(|size| *size < self.expected_isr_size()),
             None => Some(0),
         }
+    }
+
+    /// Whether a change that leads to `after` elects a leader that may lack acknowledged messages.
+    #[inline]
+    pub fn elects_uncleanly(&self, after: &Partition) -> bool {
+        let had_all = |id: NodeId| self.isr.contains(&id) || self.elr.contains(&id);
+        // A replica that completes a reassignment joins the ISR and leads in one record.
+        let has_caught_up =
+            self.leader.is_some() && after.leader_recovery_state == LeaderRecoveryState::Recovered;
+        after.leader != self.leader && !has_caught_up && after.leader.is_some_and(|id| !had_all(id))
+    }
+
+    /// Returns the brokers for which a reassignment waits: the new ones until they are in sync, and then the others
+    /// that are not.
+    pub fn awaited(self) -> impl Iterator<Item = NodeId> + use<'a> {
+        let (isr, adding) = (self.isr, self.adding_replicas);
+        let is_copied = adding.iter().all(|id| isr.contains(id));
+        self.target()
+            .filter(move |id| !isr.contains(id) && (is_copied || adding.contains(id)))
     }
 
     /// Returns the intended replicas. During a reassignment the partition temporarily has more (KIP-860).

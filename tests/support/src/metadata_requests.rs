@@ -418,10 +418,13 @@ impl World {
         Ok(result_line("", response.error_code, response.error_message))
     }
 
-    /// `alter-scram admin -test`: sets the password of a user, and removes that of another.
+    /// `alter-scram admin -test [password=other]`: sets the password of a user, and removes that of another.
     pub fn alter_scram(&mut self, command: &mut Command) -> Result<String, String> {
         const SHA_256: i8 = 1;
         let mut request = AlterUserScramCredentialsRequest::default();
+        let password = command
+            .value::<String>("password")?
+            .unwrap_or("password".to_owned());
         for word in command.words::<String>()? {
             match word.strip_prefix('-') {
                 Some(name) => request.deletions.push(ScramCredentialDeletion {
@@ -434,7 +437,7 @@ impl World {
                     mechanism: SHA_256,
                     iterations: 4096,
                     salt: Bytes::from_static(b"salt"),
-                    salted_password: Bytes::from_static(b"password"),
+                    salted_password: Bytes::from(password.clone()),
                     ..Default::default()
                 }),
             }
