@@ -3,6 +3,47 @@
 groups:
 - name: kraftd
   rules:
+  # These three follow the verdict of `kraftd status`. A controller that is cut off sees no leader, so the verdict of
+  # the active controller outweighs its own.
+  - alert: KraftdCritical
+    expr: |
+      count by (job, namespace, cluster, strimzi_io_cluster) (kraftd_verdict{level="critical"})
+      unless on (job, namespace, cluster, strimzi_io_cluster) (
+        kraftd_verdict{level=~"healthy|warning"}
+        and ignoring (code, level) kafka_controller_kafkacontroller_activecontrollercount == 1
+      )
+    for: 30s
+    labels: {severity: critical}
+    annotations:
+      summary: The quorum does not work, or clients fail. Run kraftd status.
+      # As a label, the code would restart the wait of the alert whenever it changes.
+      findings: &findings >-
+        {{ range printf `topk by (code) (1, kraftd_verdict{job=%q, namespace=%q, cluster=%q, strimzi_io_cluster=%q} > 0)`
+        $labels.job $labels.namespace $labels.cluster $labels.strimzi_io_cluster | query | sortByLabel "level"
+        }}[{{ .Labels.level }}: {{ or .Labels.code "see kraftd status" }}]{{ end }}
+      manual: docs/TROUBLESHOOTING.md
+
+  - alert: KraftdUnknown
+    expr: count by (job, namespace, cluster, strimzi_io_cluster) (kraftd_verdict{level="unknown"})
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: A controller cannot check the cluster. Run kraftd status on its host.
+      findings: *findings
+      manual: docs/TROUBLESHOOTING.md
+
+  - alert: KraftdWarning
+    expr: |
+      count by (job, namespace, cluster, strimzi_io_cluster) (kraftd_verdict{level!="healthy"})
+      unless on (job, namespace, cluster, strimzi_io_cluster)
+        ALERTS{alertname=~"KraftdCritical|KraftdUnknown", alertstate="firing"}
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Something needs attention, such as a lost voter or broker. Run kraftd status.
+      findings: *findings
+      manual: docs/TROUBLESHOOTING.md
+
   # The second term keeps the alert for an hour if no controller is scraped at all.
   - alert: KraftdNoActiveController
     expr: |
@@ -16,11 +57,12 @@ groups:
       summary: No controller can commit, or the active one is not scraped.
       manual: docs/TROUBLESHOOTING.md#controllers-down
 
+  # The next four only name symptoms. One of the first three fires with them, and has the severity.
   # An idle quorum commits twice a second, unless you change metadata.max.idle.interval.ms.
   - alert: KraftdCommitsStalled
     expr: min by (job, namespace, cluster, strimzi_io_cluster) (kafka_controller_kafkacontroller_lastappliedrecordlagms) > 5000
     for: 30s
-    labels: {severity: critical}
+    labels: {severity: info}
     annotations:
       summary: The quorum commits nothing.
       manual: docs/TROUBLESHOOTING.md#commits-stalled
@@ -28,7 +70,7 @@ groups:
   - alert: KraftdOfflinePartitions
     expr: max by (job, namespace, cluster, strimzi_io_cluster) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
     for: 30s
-    labels: {severity: critical}
+    labels: {severity: info}
     annotations:
       summary: Partitions have no leader.
       manual: docs/TROUBLESHOOTING.md#brokers-and-partitions
@@ -36,7 +78,7 @@ groups:
   - alert: KraftdPartitionsBelowMinIsr
     expr: max by (job, namespace, cluster, strimzi_io_cluster) (kraftd_partitions_under_min_isr) > 0
     for: 1m
-    labels: {severity: critical}
+    labels: {severity: info}
     annotations:
       summary: Producers with acks=all cannot write to some partitions.
       manual: docs/INSPECTING.md#partitions
@@ -44,7 +86,7 @@ groups:
   - alert: KraftdFencedBrokers
     expr: max by (job, namespace, cluster, strimzi_io_cluster) (kafka_controller_kafkacontroller_fencedbrokercount) > 0
     for: 5m
-    labels: {severity: warning}
+    labels: {severity: info}
     annotations:
       summary: A broker is down, or cannot reach the active controller.
       manual: docs/TROUBLESHOOTING.md#brokers-and-partitions

@@ -45,7 +45,7 @@ use kraftd::{
     failure::{Failure, Outcome},
     machine::ServerArguments,
     server::signals,
-    status::Verdict,
+    status::Level,
 };
 
 /// A controller for Apache Kafka clusters in KRaft mode.
@@ -170,7 +170,7 @@ fn explain(error: &clap::Error) -> Failure {
     match words.get(1).map(String::as_str) {
         Some("chaos") => return Failure::from(lines.concat()).with_code(chaos::COULD_NOT_RUN),
         Some("status") if words.iter().any(|word| word == "--monitor") => {
-            return Failure::from(lines.concat()).with_code(Verdict::Unknown as u8);
+            return Failure::from(lines.concat()).with_code(Level::Unknown.exit_code());
         }
         Some("storage") if usage::lacks_cluster_id(&words) => {
             lines.push(usage::NO_CLUSTER_ID.to_owned())

@@ -6,9 +6,10 @@ use chrono::DateTime;
 use kraftd::{
     console,
     failure::{Outcome, fail},
-    status::text::{columns, span},
+    status::{table, text::span},
 };
 use serde::Serialize;
+use terminal_size::{Width, terminal_size_of};
 
 /// Maximum number of partitions in the table of a verdict or a plan.
 pub const MAX_ROWS: usize = 20;
@@ -45,6 +46,16 @@ pub fn print_json<T: Serialize>(
         }
         writeln!(out, "\n]}}")
     })
+}
+
+/// Returns `None` for a file or a pipe. Their lines are not wrapped, so that scripts can parse them.
+pub fn terminal_width() -> Option<usize> {
+    terminal_size_of(io::stdout()).map(|(Width(columns), _)| columns.into())
+}
+
+/// Lays out a table for standard output.
+pub fn columns<const N: usize>(rows: &[[String; N]]) -> String {
+    table::format(rows, terminal_width())
 }
 
 /// Writes a table with the first [`MAX_ROWS`] of `total` partitions, and says how many are missing.

@@ -8,13 +8,18 @@ use std::{
 };
 
 use kraftd::{
-    client::{connection::Connector, remote_log, target::Target},
+    client::{
+        connection::Connector,
+        remote_log::{self, RemoteLog},
+        target::Target,
+    },
     config::{ClientSecurity, Identity, WarningKind},
     console::complain,
     failure::{Failure, Outcome, fail},
-    inspect::{ReadError, Replica, Start, cluster_id_of, options_of},
+    inspect::{ReadError, Replica, Start, cluster_id_of, options_of, options_with_minimum},
     machine::read_with_timeout,
     metadata::{self, ReplayHook},
+    protocol::node_remarks::NodeRemarks,
     status::ADDRESS_VARIABLE,
 };
 
@@ -246,6 +251,17 @@ impl Cluster {
 
     pub fn options(&self) -> metadata::Options {
         options_of(self.node.as_ref().map(|(_, identity)| identity))
+    }
+
+    /// Like [`Cluster::options`], but the leader's file counts if this command has no `min.insync.replicas`. So it
+    /// counts partitions as the controllers do.
+    pub fn options_with(&self, leader: &mut RemoteLog) -> metadata::Options {
+        let own = self.options();
+        if !own.static_configs.is_empty() {
+            return own;
+        }
+        let remarks = leader.describe_quorum().map(|it| NodeRemarks::read(&it));
+        options_with_minimum(remarks.unwrap_or_default().min_isr.as_deref())
     }
 }
 

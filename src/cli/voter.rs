@@ -5,6 +5,7 @@ use kraftd::{
     failure::{Outcome, fail},
     protocol::{NodeId, Uuid},
     voters::{self, ANSWER_TIMEOUT},
+    words::listed,
 };
 
 use super::target;
@@ -32,10 +33,10 @@ pub fn run(command: &Command) -> Outcome {
             let Some((_, node)) = cluster.node.filter(|(_, it)| it.is_controller) else {
                 return fail!("Specify the file of the new controller with -c FILE.");
             };
-            say!(
-                "Controller {} is a voter.",
-                voters::add(cluster.target, &node)?
-            );
+            match voters::add(cluster.target, &node)? {
+                (id, true) => say!("Controller {id} is a voter."),
+                (id, false) => say!("Controller {id} is a voter already, so nothing was changed."),
+            }
         }
         Command::Remove {
             id,
@@ -43,12 +44,17 @@ pub fn run(command: &Command) -> Outcome {
             target,
         } => {
             let cluster = target.cluster_to_change("voter remove", ANSWER_TIMEOUT)?;
-            match voters::remove(cluster.target, NodeId(*id), *directory_id)? {
+            let (was_voter, remaining) =
+                voters::remove(cluster.target, NodeId(*id), *directory_id)?;
+            match was_voter {
                 true => say!("Removed voter {id}."),
                 false if directory_id.is_some() => say!(
                     "No voter has both the id {id} and that directory id, so nothing was changed."
                 ),
-                false => say!("Controller {id} is not a voter, so nothing was changed."),
+                false => say!(
+                    "Controller {id} is not a voter, so nothing was changed.\nThe ids of the voters are {}.",
+                    listed(remaining)
+                ),
             }
         }
     }

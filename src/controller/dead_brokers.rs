@@ -13,6 +13,7 @@ use kraftd_metadata::brokers::{
     lone_replicas,
     processes::{ConnectionEvent, Verdict},
 };
+use kraftd_metadata::configs::MIN_INSYNC_REPLICAS;
 use kraftd_protocol::{api::Response, program::Program};
 use kraftd_raft::{self as raft, MAX_FETCH_SILENCE_MS, Token};
 
@@ -72,6 +73,8 @@ impl Controller {
     pub(super) fn describe_brokers(&mut self, now: Now, asked: Token) {
         let (detections, mut remarks) = (self.crash_detections(now), self.raft.remarks());
         remarks.commit_wait_ms = Some(self.commit_wait_ms(now));
+        let file = &self.options.metadata.static_configs;
+        remarks.min_isr = file.get(MIN_INSYNC_REPLICAS).cloned();
 
         // Only the active controller gets the brokers' requests, so only it knows what has failed.
         if let Some(active) = &self.active {

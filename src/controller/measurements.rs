@@ -463,7 +463,7 @@ impl Controller {
             id,
             is_fenced: broker.fenced,
             in_controlled_shutdown: broker.in_controlled_shutdown,
-            mode: state.operator_requests().mode(id),
+            mode: state.mode(id),
             heartbeat_ms_ago: active
                 .and_then(|active| active.leader.sessions.last_contact((id, broker.epoch)))
                 .map(|at| now.time.ms_since(at)),

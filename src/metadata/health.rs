@@ -20,6 +20,8 @@ use super::{
 
 /// Maximum number of partitions that are named for one problem.
 const MAX_NAMES: usize = 10;
+/// Maximum number of topics that one command of a remedy names.
+const MAX_TOPICS: usize = 20;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,6 +39,12 @@ pub struct Health {
     /// For each broker, a topic that would keep it from being fenced early. Empty if early fencing is off.
     #[serde(default)]
     pub lone_replica_topics: BTreeMap<NodeId, String>,
+    /// The brokers that are down, and for which the reassignments of other tools wait.
+    #[serde(default)]
+    pub awaited_by_reassignments: BTreeSet<NodeId>,
+    /// Some topics that have more replicas than the running brokers could hold.
+    #[serde(default)]
+    pub topics_with_too_many_replicas: BTreeSet<String>,
     #[serde(flatten)]
     pub overview: Overview,
 }
@@ -55,8 +63,28 @@ impl State {
                 true => lone_replicas::topics(self),
                 false => BTreeMap::new(),
             },
+            awaited_by_reassignments: self.awaited_by_reassignments(),
+            topics_with_too_many_replicas: self.topics_with_too_many_replicas(),
             overview: self.overview(options),
         }
+    }
+
+    /// Examines at most [`MAX_PARTITIONS`] partitions.
+    fn topics_with_too_many_replicas(&self) -> BTreeSet<String> {
+        let holders = self
+            .brokers
+            .iter()
+            .filter(|(id, it)| !it.fenced && self.may_get_replicas(*id))
+            .count();
+
+        let mut names = BTreeSet::new();
+        let keys = self.topics.out_of_sync().take(MAX_PARTITIONS);
+        for (key, partition) in self.topics.each(keys) {
+            if partition.expected_isr_size() > holders && names.len() < MAX_TOPICS {
+                names.extend(self.topics.name(key.topic_id).map(ToString::to_string));
+            }
+        }
+        names
     }
 
     /// A local address counts only if a broker has no other. It may be meant for the tools on the broker's host.

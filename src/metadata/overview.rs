@@ -1,7 +1,10 @@
 //! Brokers and partitions as `kraftd status`, the lists and the web page show them. Scripts read their JSON, so the
 //! serialized names must not change.
 
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
@@ -30,6 +33,9 @@ pub struct Overview {
     pub troubled_partitions: Vec<PartitionView>,
     /// The drain or rebalance that is under way.
     pub moves: Option<Progress>,
+    /// The features whose level is above 0, except kraft.version.
+    #[serde(default)]
+    pub features: BTreeMap<String, i16>,
 }
 
 /// The numbers of topics and partitions. Offline partitions are also under the minimum, and those are also
@@ -41,6 +47,9 @@ pub struct Totals {
     pub partitions: u64,
     pub offline: u64,
     pub under_min_isr: u64,
+    /// Those of them that are below their minimum only if the brokers have the assumed one.
+    #[serde(default)]
+    pub under_assumed_min_isr: u64,
     pub under_replicated: u64,
     pub reassigning: u64,
 }
@@ -56,6 +65,23 @@ pub struct BrokerView {
     pub rack: Option<String>,
     pub state: BrokerState,
     pub mode: Option<Mode>,
+    #[serde(default)]
+    pub cordon: Option<Cordon>,
+}
+
+/// Which log directories of a broker get no new replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Cordon {
+    Some,
+    All,
+}
+
+/// How many replicas a broker has, and how many partitions it leads.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct Share {
+    pub replicas: usize,
+    pub leaders: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,7 +134,7 @@ impl State {
         let mut troubled: Vec<PartitionView> = topics.each(keys.into_iter()).map(view).collect();
         troubled.sort_by(|a, b| (a.state, &a.topic).cmp(&(b.state, &b.topic)));
         troubled.truncate(MAX_TROUBLED);
-        let brokers = self.brokers.iter();
+        let (brokers, features) = (self.brokers.iter(), self.features.finalized().into_iter());
         Overview {
             brokers: brokers
                 .map(|(id, it)| BrokerView::of(self, id, it))
@@ -117,20 +143,39 @@ impl State {
             default_min_isr: minimum,
             troubled_partitions: troubled,
             moves: self.progress(),
+            features: features.map(|it| (it.name, it.max_version_level)).collect(),
         }
     }
 
     /// Returns the totals. It examines no partition.
     pub fn totals(&self, options: &Options) -> Totals {
-        let counts = self.topics.counts();
+        let (counts, known) = (
+            self.topics.counts(),
+            self.minimum(Some(options), None).known(),
+        );
+        let under_assumed_min_isr = known.map_or(counts.under_assumed_min_isr(), |_| 0);
         Totals {
             topics: self.topics.count() as u64,
             partitions: counts.partitions,
             offline: counts.offline,
-            under_min_isr: counts.under_min_isr(self.minimum(Some(options), None).value),
+            under_min_isr: counts.under_min_isr(known.unwrap_or(1)) + under_assumed_min_isr,
+            under_assumed_min_isr,
             under_replicated: counts.under_replicated,
             reassigning: counts.reassigning,
         }
+    }
+
+    /// Returns the share of each broker that has replicas. It examines all partitions.
+    pub fn shares(&self) -> BTreeMap<NodeId, Share> {
+        let mut shares: BTreeMap<NodeId, Share> = BTreeMap::new();
+        for partition in self.topics.all_partitions() {
+            for id in partition.replicas {
+                let share = shares.entry(*id).or_default();
+                share.replicas += 1;
+                share.leaders += usize::from(partition.leader == Some(*id));
+            }
+        }
+        shares
     }
 
     pub fn partition_view(
@@ -140,7 +185,7 @@ impl State {
         minimum: Minimum,
     ) -> PartitionView {
         let topic = self.topics.name(key.topic_id).map_or("", |name| name);
-        let min_isr = minimum.of_topic(self, key.topic_id);
+        let min_isr = minimum.of_partition(self, key.topic_id, partition);
         PartitionView {
             topic: topic.to_owned(),
             partition: key.partition_id,
@@ -157,8 +202,13 @@ impl State {
 
 impl BrokerView {
     /// Returns what follows the state of the broker in a table, such as `, draining`.
-    pub fn mode_suffix(&self) -> String {
-        self.mode.map_or(String::new(), |mode| format!(", {mode}"))
+    pub fn remarks(&self) -> String {
+        let cordon = match self.cordon {
+            None => "",
+            Some(Cordon::Some) => ", partly cordoned",
+            Some(Cordon::All) => ", cordoned",
+        };
+        self.mode.map_or(String::new(), |mode| format!(", {mode}")) + cordon
     }
 
     pub fn of(state: &State, id: NodeId, broker: &Broker) -> BrokerView {
@@ -166,7 +216,12 @@ impl BrokerView {
         let first = broker.endpoints.first();
         BrokerView {
             id,
-            mode: state.operator_requests().mode(id),
+            mode: state.mode(id),
+            cordon: match broker.cordoned_directories.as_deref() {
+                None | Some([]) => None,
+                Some(_) if broker.has_uncordoned_directory() => Some(Cordon::Some),
+                Some(_) => Some(Cordon::All),
+            },
             address: first.map(|it| it.address()),
             is_secured: first.is_some_and(|it| it.security_protocol != PLAINTEXT),
             rack: state.brokers.rack(id).map(str::to_owned),

@@ -16,6 +16,10 @@ pub struct NodeRemarks {
     /// The id, host and port of each voter that the node knows. Kafka's fields have them only if it leads.
     pub voters: Vec<(NodeId, String, u16)>,
     pub has_voters_in_log: bool,
+    /// Whether it leads, or its leader responds to it.
+    pub hears_leader: bool,
+    /// The `min.insync.replicas` in its file.
+    pub min_isr: Option<String>,
     /// The directory id of each of those voters, if they are in the log.
     pub directory_ids: BTreeMap<NodeId, String>,
     /// The address that this voter advertises, if its log has another one.

@@ -81,6 +81,7 @@ impl Raft {
         NodeRemarks {
             voters: voters.collect(),
             unrecorded_address: self.unrecorded_address(),
+            hears_leader: self.hears_leader(),
             has_voters_in_log: !self.has_static_voters(),
             directory_ids: self
                 .voters_in_log()

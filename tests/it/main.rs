@@ -20,6 +20,7 @@ mod cli {
     mod quickstart;
     mod recover;
     mod scripting;
+    mod selections;
     mod split;
     pub mod start_stop;
     mod status_causes;
@@ -27,6 +28,7 @@ mod cli {
     mod status_health;
     mod status_jq;
     mod status_restarts;
+    mod status_verdict;
     mod storage_tool;
     mod systemd;
     mod zookeeper;

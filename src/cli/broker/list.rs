@@ -11,7 +11,7 @@ use kraftd::{
     machine::now_ms,
     metadata::brokers::detection::Detection,
     protocol::ErrorCode,
-    status::text::{columns, late_detections},
+    status::text::late_detections,
     words::{counted, escaped},
 };
 use serde_json::json;
@@ -77,7 +77,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
         .iter()
         .filter_map(|it| Some((it.view.id, it.lone_replica_topic.clone()?)));
     let obstacles = late_detections(&detections.collect(), &topics.collect());
-    output::print(|out| out.write_all(columns(&table).as_bytes()))?;
+    output::print(|out| out.write_all(output::columns(&table).as_bytes()))?;
     // Scripts read each line of the output as a broker.
     obstacles.lines().for_each(|line| complain!("{line}"));
     Ok(())
@@ -96,7 +96,7 @@ fn cells(row: &BrokerRow, since: String) -> [String; 11] {
         row.view.id.to_string(),
         text(&row.view.address),
         text(&row.view.rack),
-        format!("{}{}", row.view.state, row.view.mode_suffix()),
+        format!("{}{}", row.view.state, row.view.remarks()),
         since,
         row.lag.map_or("-".to_owned(), |lag| lag.to_string()),
         row.replicas.to_string(),

@@ -20,7 +20,6 @@ use kraftd::{
     failure::{Outcome, fail},
     log::meta_properties,
     protocol::NodeId,
-    status::text,
     words::listed,
 };
 
@@ -28,7 +27,7 @@ use self::{
     host::{Access, Broker, HOW_TO_REACH, Host, StopOutcome},
     quorum::Quorum,
 };
-use super::duration;
+use super::{duration, output};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -418,7 +417,7 @@ fn show(hosts: &[Host], quorum: &Quorum) -> Outcome {
     rows.extend(quorum.rows());
     let brokers = hosts.iter().filter_map(|host| host.broker.as_ref());
     rows.extend(brokers.map(broker_row));
-    say!("{}", text::columns(&rows).trim_end());
+    say!("{}", output::columns(&rows).trim_end());
     let Some(leader) = quorum.leader() else {
         return fail!(
             "No leader. Start the controllers that are unavailable. For a diagnosis, run `kraftd status` on a host \

@@ -17,7 +17,6 @@ use kraftd::{
     client::{
         connection::RequestError,
         remote_log::{self, RemoteLog},
-        target::Target,
     },
     config::listeners::host_port,
     console::{self, complain},
@@ -271,18 +270,11 @@ fn dump_quorum(
         Ended::Failed(format!("{}: {error}{hint}", path.display()))
     };
     let target = arguments.remote.target(file, remote_log::TIMEOUT);
-    let Target {
-        servers, connector, ..
-    } = target.map_err(|error| Ended::Failed(error.to_string()))?;
-    let mut opened = RemoteLog::open(address, &connector);
-    for (host, port) in servers
-        .iter()
-        .skip(1)
-        .filter(|_| arguments.paths.is_empty())
-    {
-        opened =
-            opened.or_else(|first| RemoteLog::open((host, *port), &connector).map_err(|_| first));
-    }
+    let target = target.map_err(|error| Ended::Failed(error.to_string()))?;
+    let opened = match target.servers.len() > 1 && arguments.paths.is_empty() {
+        true => target.first(RemoteLog::open),
+        false => RemoteLog::open(address, &target.connector),
+    };
     let (mut log, snapshot) = opened.map_err(failed)?;
     if let Some(id) = snapshot {
         note_snapshot(path, id.offset);

@@ -4,7 +4,11 @@ use std::path::PathBuf;
 
 use kraftd::{
     config::listeners::host_port,
-    metadata::moves::{command::Command, operator_requests::UNLIMITED, plan::Goal},
+    metadata::moves::{
+        command::{Command, EXCLUDED},
+        operator_requests::UNLIMITED,
+        plan::Goal,
+    },
     protocol::NodeId,
     words::{joined, shell_word},
 };
@@ -52,11 +56,14 @@ pub(super) struct Arguments {
     #[arg(long)]
     pub execute: bool,
     /// Stop. The moves under way are undone, and those that have ended stay. A drained broker can get replicas again.
-    #[arg(long, conflicts_with_all = ["execute", "throttle", "bootstrap_server", "save", "plan", "topics", "targets"])]
+    #[arg(long, conflicts_with_all = ["execute", "throttle", "bootstrap_server", "save", "plan", "topics", "excluded", "targets"])]
     pub cancel: bool,
-    /// Move only the partitions of these topics.
-    #[arg(long = "topic", value_name = "NAME", value_delimiter = ',')]
-    pub topics: Vec<String>,
+    /// Move only the partitions of these topics. A * stands for any text, as in 'orders-*'.
+    #[arg(long = "topic", value_name = "NAME", value_delimiter = ',', value_parser = topic)]
+    topics: Vec<String>,
+    /// Move no partition of these topics. It takes a * as well.
+    #[arg(long = "exclude-topic", value_name = "NAME", value_delimiter = ',', value_parser = topic)]
+    excluded: Vec<String>,
     /// Copy replicas only to these brokers.
     #[arg(long = "to", value_name = "ID", value_delimiter = ',', value_parser = broker_ids::parse)]
     pub targets: Vec<NodeId>,
@@ -102,9 +109,10 @@ impl Rebalance {
 
 impl Arguments {
     pub fn command(&self, goal: Goal) -> Command {
+        let excluded = self.excluded.iter().map(|it| format!("{EXCLUDED}{it}"));
         Command {
             goal,
-            topics: self.topics.iter().cloned().collect(),
+            topics: self.topics.iter().cloned().chain(excluded).collect(),
             targets: self.targets.iter().copied().collect(),
         }
     }
@@ -140,6 +148,13 @@ impl Arguments {
             Some(format!(" --{name} {}", shell_word(value?)))
         };
         options.into_iter().filter_map(typed).collect()
+    }
+}
+
+fn topic(text: &str) -> Result<String, &'static str> {
+    match text.starts_with(EXCLUDED) {
+        true => Err("no topic begins with that sign. To leave one out, use --exclude-topic"),
+        false => Ok(text.to_owned()),
     }
 }
 

@@ -41,6 +41,7 @@ pub fn maintain(
 ) -> Outcome {
     let mut session = Session::open(session, "broker maintain")?;
     broker_ids::check_known(session.state(), ids)?;
+    note_unchanged(&session, ids, true);
     let settings = ids
         .iter()
         .map(|id| (Some(*id), MAINTENANCE, Some(ON.to_owned())));
@@ -94,6 +95,7 @@ pub fn resume(
 ) -> Outcome {
     let mut session = Session::open(session, "broker resume")?;
     broker_ids::check_known(session.state(), ids)?;
+    note_unchanged(&session, ids, false);
     // A script may patch all brokers, or try again. So this never ends a drain.
     session.send(&Vec::from_iter(
         ids.iter().map(|id| (Some(*id), MAINTENANCE, None)),
@@ -105,26 +107,44 @@ pub fn resume(
         })?;
     }
     let state = session.state();
-    report(&session, ids, |id, leaders| {
-        match state.operator_requests().mode(id) {
-            Some(Mode::Draining) => format!(
-                "Broker {id} has no maintenance now, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
-            ),
-            Some(mode) => format!(
-                "Broker {id} has no maintenance now, but is still {mode}. To let it get replicas again, run: kraftd broker drain {id} --cancel"
-            ),
-            None if !state.brokers.is_active(id) => {
-                format!("Broker {id} may lead and get replicas again, but it is down.")
-            }
-            None if !state.topics.has_replica_on(id) => format!(
-                "Broker {id} is in service, but has no replicas. `kraftd rebalance` gives it some."
-            ),
-            None => format!(
-                "Broker {id} is in service, and leads {}.",
-                counted(leaders, "partition")
-            ),
+    report(&session, ids, |id, leaders| match state.mode(id) {
+        Some(Mode::Draining) => format!(
+            "Broker {id} has no maintenance now, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
+        ),
+        Some(mode) => format!(
+            "Broker {id} has no maintenance now, but is still {mode}. To let it get replicas again, run: kraftd broker drain {id} --cancel"
+        ),
+        None if !state.brokers.is_active(id) => {
+            format!("Broker {id} may lead and get replicas again, but it is down.")
         }
+        None if !state.topics.has_replica_on(id) => format!(
+            "Broker {id} is in service, but has no replicas. `kraftd rebalance` gives it some."
+        ),
+        None => format!(
+            "Broker {id} is in service, and leads {}.",
+            counted(leaders, "partition")
+        ),
     })
+}
+
+/// Says so if all brokers are in maintenance already, or if none is.
+fn note_unchanged(session: &Session, ids: &[NodeId], wants_maintenance: bool) {
+    let requests = session.state().operator_requests();
+    if ids
+        .iter()
+        .all(|id| requests.maintains(*id) == wants_maintenance)
+    {
+        session.tell(match wants_maintenance {
+            true => format!(
+                "The maintenance of {} has begun earlier, so no setting was changed.",
+                brokers(ids)
+            ),
+            false => format!(
+                "There is no maintenance of {}, so no setting was changed.",
+                brokers(ids)
+            ),
+        });
+    }
 }
 
 /// Elects each broker where it is the preferred leader, once it has caught up.
@@ -192,9 +212,8 @@ fn report(session: &Session, ids: &[NodeId], line: impl Fn(NodeId, usize) -> Str
     let state = session.state();
     let rows = ids.iter().map(|id| (*id, state.topics.led_by(*id).count()));
     if session.arguments.json {
-        let requests = state.operator_requests();
-        let rows = rows
-            .map(|(id, leaders)| json!({"id": id, "mode": requests.mode(id), "leaders": leaders}));
+        let rows =
+            rows.map(|(id, leaders)| json!({"id": id, "mode": state.mode(id), "leaders": leaders}));
         return output::print_json(json!({}), "brokers", rows);
     }
     output::print(|out| {

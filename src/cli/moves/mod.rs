@@ -118,6 +118,9 @@ fn run(
     }
     let shortfall = remarks::shortfall(session.state(), &proposal);
     if !proposal.is_stored && !proposal.changes_anything(session.state()) {
+        if proposal.command.emptied().is_some() {
+            session.tell("Nothing was changed.");
+        }
         conclude(session, &proposal, None)?;
     } else if arguments.execute {
         execute(session, arguments, &proposal, gauge)?;

@@ -16,7 +16,7 @@ use kraftd::{
         topics::TopicIdPartition,
     },
     protocol::NodeId,
-    status::text::{columns, span},
+    status::text::span,
     words::{bytes, counted, escaped, joined},
 };
 use serde::Serialize;
@@ -288,7 +288,7 @@ impl<'a> Preview<'a> {
                     .map_or(String::new(), |it| format!("{it}%")),
             ]
         }));
-        writeln!(out, "{}", columns(&table))
+        writeln!(out, "{}", output::columns(&table))
     }
 
     fn write_racks(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -301,7 +301,7 @@ impl<'a> Preview<'a> {
         };
         table.extend(self.spreads.iter().map(row));
         table[1..].sort();
-        writeln!(out, "{}", columns(&table))
+        writeln!(out, "{}", output::columns(&table))
     }
 
     fn write_hindered(

@@ -17,11 +17,10 @@ use kraftd::{
         topics::TopicIdPartition,
     },
     protocol::NodeId,
-    status::text::columns,
     words::{brokers, counted},
 };
 
-use crate::cli::{broker_ids, progress::Bar, target};
+use crate::cli::{broker_ids, output, progress::Bar, target};
 
 #[derive(clap::Args)]
 pub struct Arguments {
@@ -99,7 +98,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
         say!("No such partition is without a leader. Nothing was changed.");
         return Ok(());
     }
-    say!("{}", columns(&rows));
+    say!("{}", output::columns(&rows));
     if !arguments.execute {
         say!(
             "Nothing was changed. With --execute, these partitions lose the messages that their new leaders lack."
@@ -197,7 +196,7 @@ fn among_several(
     running: &[NodeId],
     leader: NodeId,
 ) -> Choice {
-    if state.operator_requests().mode(leader) == Some(Mode::Maintenance) {
+    if state.mode(leader) == Some(Mode::Maintenance) {
         return Choice::Refuse(format!(
             "broker {leader} is in maintenance. Resume it first"
         ));

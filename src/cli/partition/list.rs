@@ -26,6 +26,19 @@ use crate::cli::{
     target,
 };
 
+const TITLES: [&str; 8] = [
+    "TOPIC",
+    "PARTITION",
+    "STATE",
+    "SINCE",
+    "LEADER",
+    "REPLICAS",
+    "ISR",
+    "NOTE",
+];
+/// On a terminal, the titles are repeated after this many rows.
+const ROWS_PER_PAGE: usize = 50;
+
 #[derive(clap::Args)]
 pub struct Arguments {
     /// Partitions without a leader.
@@ -55,7 +68,8 @@ pub struct Arguments {
 
 pub fn run(arguments: &Arguments) -> Outcome {
     let cluster = arguments.target.cluster("partition list")?;
-    let replica = cluster.read::<Since>(Start::Oldest)?;
+    let mut replica = cluster.read::<Since>(Start::Oldest)?;
+    let options = cluster.options_with(&mut replica.leader);
     let state = replica.state();
     broker_ids::check_known(state, &arguments.brokers)?;
     check_topics(state, &arguments.topics)?;
@@ -71,16 +85,17 @@ pub fn run(arguments: &Arguments) -> Outcome {
         conditions: conditions.into_iter().flatten().collect(),
         topics: &arguments.topics,
         brokers: &arguments.brokers,
-        minimum: state.minimum(Some(&cluster.options()), None),
+        minimum: state.minimum(Some(&options), None),
     };
     if arguments.json {
         let head = json!({"nowMs": now_ms(), "knownSinceMs": replica.snapshot_ms});
         return output::print_json(head, "partitions", filter.rows(state, &replica.hook));
     }
-    output::print(|out| write_table(out, &filter, &replica))?;
-    if arguments.under_min_isr
-        && let Some(note) = assumed_minimum(&state.overview(&cluster.options()))
-    {
+    output::print(|out| match output::terminal_width() {
+        Some(_) => write_pages(out, &filter, &replica),
+        None => write_table(out, &filter, &replica),
+    })?;
+    if let Some(note) = assumed_minimum(filter.minimum, &state.totals(&options)) {
         complain!("{note}");
     }
     if filter.select(state).next().is_none() {
@@ -104,19 +119,44 @@ pub(super) fn check_topics(state: &State, topics: &[String]) -> Outcome {
     }
 }
 
+/// Writes short tables that fit the terminal, so that columns which continue below stay near their rows.
+fn write_pages(out: &mut dyn Write, filter: &Filter, replica: &Replica<Since>) -> io::Result<()> {
+    let (state, now_ms) = (replica.state(), now_ms());
+    let ids = |ids: &[NodeId]| {
+        if ids.is_empty() {
+            "-".to_owned()
+        } else {
+            joined(ids)
+        }
+    };
+    let cells = |row: PartitionRow| {
+        let view = &row.view;
+        [
+            view.topic.clone(),
+            view.partition.to_string(),
+            view.state.to_string(),
+            output::age(now_ms, row.since_ms, replica.snapshot_ms),
+            ids(view.leader.as_slice()),
+            ids(&view.replicas),
+            ids(&view.isr),
+            note(row, state),
+        ]
+    };
+
+    let mut rows = filter.rows(state, &replica.hook).map(cells).peekable();
+    loop {
+        let page = iter::once(TITLES.map(str::to_owned)).chain(rows.by_ref().take(ROWS_PER_PAGE));
+        write!(out, "{}", output::columns(&Vec::from_iter(page)))?;
+        if rows.peek().is_none() {
+            return Ok(());
+        }
+        writeln!(out)?;
+    }
+}
+
 /// Measures the columns first, so that a million rows need not be in memory.
 fn write_table(out: &mut dyn Write, filter: &Filter, replica: &Replica<Since>) -> io::Result<()> {
     let (state, now_ms) = (replica.state(), now_ms());
-    let titles = [
-        "TOPIC",
-        "PARTITION",
-        "STATE",
-        "SINCE",
-        "LEADER",
-        "REPLICAS",
-        "ISR",
-        "NOTE",
-    ];
     let mut widths = [5, 9, "under-replicated".len(), ">119 min".len(), 6, 8, 3, 0];
     let digits = |id: &NodeId| id.0.max(1).ilog10() as usize + 1;
     let width =
@@ -132,7 +172,7 @@ fn write_table(out: &mut dyn Write, filter: &Filter, replica: &Replica<Since>) -
         cell: 0,
         widths,
     };
-    titles.iter().for_each(|title| line.text(title));
+    TITLES.iter().for_each(|title| line.text(title));
     line.end(out)?;
     // Neighbours have usually changed at the same time.
     let mut since = (None, output::age(now_ms, None, replica.snapshot_ms));
@@ -151,7 +191,7 @@ fn write_table(out: &mut dyn Write, filter: &Filter, replica: &Replica<Since>) -
         for ids in [view.leader.as_slice(), &view.replicas, &view.isr] {
             line.ids(ids);
         }
-        line.text(&note(row));
+        line.text(&note(row, state));
         line.end(out)?;
     }
     Ok(())
@@ -197,7 +237,7 @@ impl Line {
     }
 }
 
-fn note(PartitionRow { view, reason, .. }: PartitionRow) -> String {
+fn note(PartitionRow { view, reason, .. }: PartitionRow, state: &State) -> String {
     let moves = [
         ("adds", &view.adding_replicas),
         ("removes", &view.removing_replicas),
@@ -206,6 +246,15 @@ fn note(PartitionRow { view, reason, .. }: PartitionRow) -> String {
     let moves = moves.map(|(verb, ids)| format!("{verb} {}", joined(ids)));
     let minimum =
         (view.state == Condition::UnderMinIsr).then(|| format!("needs {} in sync", view.min_isr));
-    let notes: Vec<String> = reason.into_iter().chain(minimum).chain(moves).collect();
-    notes.join("; ")
+    let preferred = view
+        .replicas
+        .first()
+        .filter(|id| state.operator_requests().maintains(**id));
+    let maintenance = preferred.map(|id| format!("preferred leader {id} is in maintenance"));
+    let notes = reason
+        .into_iter()
+        .chain(minimum)
+        .chain(moves)
+        .chain(maintenance);
+    Vec::from_iter(notes).join("; ")
 }

@@ -19,10 +19,11 @@ use kraftd::{
     machine::now_ms,
     metadata::restore::{Folder, Listing},
     protocol::{Offset, Uuid},
-    status::text::columns,
     supervisor::layout::{BROKER_DIR, Layout},
     words::counted,
 };
+
+use crate::cli::output;
 
 pub fn run(file: &Path, only_ends: bool) -> Outcome {
     let identity = Identity::load(file, &[])?;
@@ -65,7 +66,7 @@ pub fn run(file: &Path, only_ends: bool) -> Outcome {
             .map(|(name, (_, it))| [name, it.last_epoch.to_string(), it.end_offset.to_string()]);
         say!(
             "{}",
-            columns(&Vec::from_iter([titles].into_iter().chain(rows))).trim_end()
+            output::columns(&Vec::from_iter([titles].into_iter().chain(rows))).trim_end()
         );
         return Ok(());
     }

@@ -4,7 +4,11 @@ use kraftd_protocol::Uuid;
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigResource, MIN_INSYNC_REPLICAS};
-use crate::{Options, State};
+use crate::{Options, State, partitions::Partition};
+
+/// The minimum that is assumed if only the files of the brokers have one. It is the usual choice for three replicas. A
+/// partition with fewer is assumed to need one replica, because it would otherwise survive no restart.
+pub const ASSUMED: usize = 2;
 
 /// The minimum of topics that do not set one. Scripts read its JSON, so the serialized names must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,9 +23,9 @@ pub enum Source {
     /// A dynamic setting of all brokers, or of the strictest one.
     Metadata,
     CommandLine,
-    /// The file of this node.
+    /// The file of a node.
     File,
-    /// The value is Kafka's default. The files of the brokers may have another one.
+    /// Only the brokers know it, so the value is [`ASSUMED`].
     Unknown,
 }
 
@@ -56,7 +60,7 @@ impl State {
 impl Default for Minimum {
     fn default() -> Minimum {
         Minimum {
-            value: 1,
+            value: ASSUMED,
             source: Source::Unknown,
         }
     }
@@ -68,7 +72,27 @@ impl Minimum {
         state.minimum(None, None)
     }
 
+    pub fn known(self) -> Option<usize> {
+        (self.source != Source::Unknown).then_some(self.value)
+    }
+
+    /// Returns the minimum that a topic is known to have, or 1.
     pub fn of_topic(self, state: &State, topic_id: Uuid) -> usize {
-        state.topics.min_isr(topic_id).unwrap_or(self.value)
+        state.topics.min_isr(topic_id).or(self.known()).unwrap_or(1)
+    }
+
+    /// Returns the minimum of a partition, which may be [`ASSUMED`].
+    pub fn of_partition(self, state: &State, topic_id: Uuid, partition: &Partition) -> usize {
+        let known = state.topics.min_isr(topic_id).or(self.known());
+        known.unwrap_or(partition.assumed_min_isr())
+    }
+}
+
+impl Partition<'_> {
+    pub(crate) fn assumed_min_isr(&self) -> usize {
+        match self.expected_isr_size() > ASSUMED {
+            true => ASSUMED,
+            false => 1,
+        }
     }
 }

@@ -225,18 +225,10 @@ impl Begun {
             .is_some_and(|it| it.leader.is_some())
     }
 
-    /// Returns the brokers for which the move waits: the new ones until they are in sync, and then the others that are
-    /// not.
+    /// Returns the brokers for which the move waits.
     pub(super) fn awaited(&self, state: &State) -> impl Iterator<Item = NodeId> {
-        let isr = state
-            .topics
-            .partition(self.key())
-            .map_or(&[][..], |it| it.isr);
-        let is_copied = self.new_brokers().all(|id| isr.contains(&id));
-        self.to
-            .iter()
-            .copied()
-            .filter(move |id| !isr.contains(id) && (is_copied || !self.from.contains(id)))
+        let partition = state.topics.partition(self.key());
+        partition.into_iter().flat_map(Partition::awaited)
     }
 
     /// Anyone could write the ledger under a Java controller, so this also checks that the way back is valid.

@@ -111,7 +111,8 @@ impl OperatorRequests {
         self.plan.as_ref().map(|(id, _)| *id)
     }
 
-    pub fn mode(&self, id: NodeId) -> Option<Mode> {
+    /// Returns the mode that the settings have. [`State::mode`] is the one to show.
+    pub fn stored_mode(&self, id: NodeId) -> Option<Mode> {
         self.drains
             .get(&id)
             .copied()
@@ -155,6 +156,14 @@ impl State {
     #[inline]
     pub fn operator_requests(&self) -> &OperatorRequests {
         &self.operator_requests
+    }
+
+    /// Returns the mode of a broker. It is drained only while it is empty: a Java leader may have given it replicas.
+    pub fn mode(&self, id: NodeId) -> Option<Mode> {
+        match self.operator_requests().stored_mode(id)? {
+            Mode::Drained if self.topics.has_replica_on(id) => Some(Mode::PartlyDrained),
+            mode => Some(mode),
+        }
     }
 
     /// Whether the controller may have something to do for an operator's request.

@@ -92,7 +92,8 @@ impl Move {
 pub(super) fn sort_by_urgency(moves: &mut [Move], state: &State, minimum: Minimum) {
     moves.sort_by_cached_key(|it| {
         let partition = state.topics.partition(it.key)?;
-        let condition = Condition::of(&partition, minimum.of_topic(state, it.key.topic_id));
+        let min_isr = minimum.of_partition(state, it.key.topic_id, &partition);
+        let condition = Condition::of(&partition, min_isr);
         Some((
             condition == Condition::Offline,
             condition,

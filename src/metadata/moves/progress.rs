@@ -6,8 +6,13 @@ use kraftd_base::words::{brokers, bytes, counted};
 use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::{command::Command, ledger::Ledger, plan::Goal, planned_move::Move};
-use crate::State;
+use super::{
+    command::Command,
+    ledger::{Begun, Ledger},
+    plan::Goal,
+    planned_move::Move,
+};
+use crate::{State, partitions::offline::MAX_PARTITIONS};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -39,6 +44,9 @@ pub enum Hindrance {
     },
     OtherReassignments {
         count: u64,
+        /// The brokers that are down, and for which they wait.
+        #[serde(default)]
+        awaited: BTreeSet<NodeId>,
     },
     UnreadyBrokers {
         brokers: BTreeSet<NodeId>,
@@ -54,14 +62,19 @@ pub enum Hindrance {
 }
 
 impl State {
-    /// Returns `None` if no drain and no rebalance is under way. Its cost does not grow with the number of partitions.
+    /// Returns `None` if no drain and no rebalance is under way. It examines at most [`MAX_PARTITIONS`] partitions.
     pub fn progress(&self) -> Option<Progress> {
-        let (requests, ledger) = (self.operator_requests(), self.current_ledger());
+        let requests = self.operator_requests();
         let draining: Vec<NodeId> = requests.draining().collect();
+        if !requests.rebalance && !requests.has_ledger() && draining.is_empty() {
+            return None;
+        }
+
+        let ledger = self.current_ledger();
         let mut hindrances = hindrances(self, &ledger);
         let moving_bytes = ledger.moves.iter().map(|it| it.as_move().bytes_to_copy());
         let all_bytes = moving_bytes.chain([ledger.done_bytes, ledger.rest.waiting_bytes]);
-        (requests.rebalance || requests.has_ledger() || !draining.is_empty()).then(|| Progress {
+        Some(Progress {
             draining,
             is_rebalancing: requests.rebalance,
             command: requests.plan().and_then(|it| it.command.clone()),
@@ -91,6 +104,16 @@ impl State {
         all.find(|it| matches!(it, Hindrance::OtherReassignments { .. }))
     }
 
+    /// Returns the brokers that are down, and for which the reassignments of other tools wait. It examines at most
+    /// [`MAX_PARTITIONS`] partitions.
+    pub(crate) fn awaited_by_reassignments(&self) -> BTreeSet<NodeId> {
+        let own = BTreeSet::from_iter(self.current_ledger().moves.iter().map(Begun::key));
+        let others = self.topics.reassigning().filter(|key| !own.contains(key));
+        let partitions = self.topics.each(others.take(MAX_PARTITIONS));
+        let awaited = partitions.flat_map(|(_, it)| it.awaited());
+        awaited.filter(|id| !self.brokers.is_active(*id)).collect()
+    }
+
     fn current_ledger(&self) -> Ledger {
         let mut ledger = Ledger::read(self);
         ledger.forget_ended(self);
@@ -114,7 +137,13 @@ fn hindrances(state: &State, ledger: &Ledger) -> impl Iterator<Item = Hindrance>
         ledger.rest.unplanned,
     );
     let all = [
-        (others > 0, Hindrance::OtherReassignments { count: others }),
+        (
+            others > 0,
+            Hindrance::OtherReassignments {
+                count: others,
+                awaited: state.awaited_by_reassignments(),
+            },
+        ),
         (
             !unready.is_empty(),
             Hindrance::UnreadyBrokers { brokers: unready },
@@ -185,11 +214,15 @@ impl Hindrance {
             Hindrance::OfflinePartitions { count } => {
                 format!("{} offline, and cannot move.", partitions(count))
             }
-            Hindrance::OtherReassignments { count } => {
-                format!(
+            Hindrance::OtherReassignments { count, awaited } => {
+                let pause = format!(
                     "No move begins while {} being reassigned by another tool.",
                     partitions(count)
-                )
+                );
+                match awaited.is_empty() {
+                    true => pause,
+                    false => format!("{pause} That cannot end without {}.", brokers(awaited)),
+                }
             }
             Hindrance::UnreadyBrokers { brokers: ids } => {
                 let verb = if ids.len() == 1 { "is" } else { "are" };
@@ -217,6 +250,9 @@ impl Hindrance {
         match self {
             Hindrance::OfflinePartitions { .. } => {
                 "The other moves go on. Start a broker that has a replica of each. To list them, run: kraftd partition list --offline"
+            }
+            Hindrance::OtherReassignments { awaited, .. } if !awaited.is_empty() => {
+                "If a broker will not return, cancel its reassignments with that tool. To list them, run: kraftd partition list --reassigning"
             }
             Hindrance::OtherReassignments { .. } => {
                 "Wait for those reassignments, or cancel them. To list them, run: kraftd partition list --reassigning"

@@ -195,7 +195,7 @@ impl StoredPlan {
         let (drains, requests) = (&self.header.drains, state.operator_requests());
         let begun = drains
             .iter()
-            .filter(|id| requests.mode(**id) != Some(Mode::Draining));
+            .filter(|id| requests.stored_mode(**id) != Some(Mode::Draining));
         let mut records = Vec::from_iter(
             begun.map(|id| operator_requests::record(Some(*id), DRAIN, Some(RUNNING))),
         );

@@ -138,9 +138,15 @@ fn elect_leader(
     }
     let mut change = changes.of(key, partition);
     change.rules.election = election;
-    change
-        .build_if_elected()
-        .ok_or_else(|| refuse(not_available))
+    change.build_if_elected().ok_or_else(|| {
+        let (mut error, preferred) = (refuse(not_available), partition.replicas[0]);
+        if election == Election::Preferred && changes.state.operator_requests().maintains(preferred) {
+            error.message += &format!(
+                " Broker {preferred} is in maintenance. To end that, run: kraftd broker resume {preferred}"
+            );
+        }
+        error
+    })
 }
 
 fn is_needed(election: Election, partition: &Partition) -> bool {

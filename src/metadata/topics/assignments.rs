@@ -6,7 +6,7 @@ use kraftd_protocol::{
     records::{MetadataRecord, PartitionRecord},
 };
 
-use crate::{ApiError, State};
+use crate::{ApiError, State, moves::operator_requests::Mode};
 
 /// Validates a list of brokers from a request. `factor` is the number of replicas that the other partitions of the
 /// topic have.
@@ -35,6 +35,12 @@ pub(crate) fn check(
         if !broker.has_uncordoned_directory() {
             return invalid(format!(
                 "broker {id}, but all its log directories are cordoned."
+            ));
+        }
+        // The operator has been told that it is safe to stop this broker.
+        if state.mode(id) == Some(Mode::Drained) {
+            return invalid(format!(
+                "broker {id}, but it is drained. To let it get replicas again, run: kraftd broker drain {id} --cancel"
             ));
         }
         if previous.replace(id) == Some(id) {

@@ -1,7 +1,10 @@
 //! Numbers over all partitions, for metrics. They are updated with each partition that changes, so reading them takes
 //! no time however many partitions there are (`ControllerMetricsChanges`).
 
-use super::{isr_sizes::IsrSizes, mark::Mark};
+use super::{
+    isr_sizes::{IsrSizes, ShortIsr},
+    mark::Mark,
+};
 use crate::partitions::Partition;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,6 +56,11 @@ impl Counts {
         self.under_own_minimum + self.of_other_topics.below(default)
     }
 
+    /// Returns the number of partitions with a leader that are below an assumed default.
+    pub fn under_assumed_min_isr(&self) -> u64 {
+        self.of_other_topics.below_assumed()
+    }
+
     #[inline]
     pub(super) fn add_short(&mut self, ShortIsrs { sizes, min_isr }: ShortIsrs) {
         self.under_replicated += sizes.total();
@@ -80,10 +88,7 @@ impl Counts {
         before: Option<&Partition>,
         after: &Partition,
     ) {
-        let (old, new) = (
-            before.and_then(Partition::short_isr_size),
-            after.short_isr_size(),
-        );
+        let (old, new) = (before.and_then(ShortIsr::of), ShortIsr::of(after));
         if old != new {
             self.subtract_short(*short);
             short
@@ -96,12 +101,9 @@ impl Counts {
             self.reassigning -= u64::from(before.is_reassigning());
             self.offline -= u64::from(before.leader.is_none());
             self.imbalanced -= u64::from(!before.has_preferred_leader());
-            if let Some(leader) = after.leader {
-                let is_eligible = before.elr.contains(&leader);
-                let is_clean = is_eligible || before.isr.contains(&leader);
-                self.elections.eligible += u64::from(is_eligible);
-                self.elections.unclean += u64::from(!is_clean);
-            }
+            let is_eligible = after.leader.is_some_and(|id| before.elr.contains(&id));
+            self.elections.eligible += u64::from(is_eligible);
+            self.elections.unclean += u64::from(before.elects_uncleanly(after));
         } else {
             self.partitions += 1;
         }
@@ -199,6 +201,9 @@ mod tests {
         let counts = state.topics.counts();
         assert_eq!((counts.offline, counts.imbalanced), (0, 2));
         assert_eq!(counts.elections.unclean, 1);
+        // A replica that completes a reassignment joins the ISR and leads in one record.
+        elect(&mut state, 2, brokers[2], &brokers[2..]);
+        assert_eq!(state.topics.counts().elections.unclean, 1);
         replay(
             &mut state,
             RemoveTopicRecord {

@@ -3,7 +3,7 @@
 
 use std::{cell::Cell, collections::BTreeMap};
 
-use kraftd_base::words::brokers;
+use kraftd_base::words::{brokers, joined};
 use kraftd_protocol::{ErrorCode, NodeId};
 use rand::{RngExt, seq::SliceRandom};
 use rand_chacha::ChaCha8Rng;
@@ -209,8 +209,9 @@ impl<'a> Placer<'a> {
         let drained = match &self.placement.drained[..] {
             [] => String::new(),
             ids => format!(
-                " kraftd keeps {} empty until `kraftd broker drain ID --cancel`.",
-                brokers(ids)
+                " A drain keeps {} empty. To end it, run: kraftd broker drain {} --cancel",
+                brokers(ids),
+                joined(ids)
             ),
         };
         if self.placement.unfenced == 0 {

@@ -66,6 +66,13 @@ impl RequestError {
         }
     }
 
+    /// Whether no node has answered, so that another kind of request would fail, too.
+    pub fn is_silence(&self) -> bool {
+        use PeerError::*;
+        self.code == ErrorCode::NONE
+            && matches!(self.kind, Refused | Unreachable | UnknownName | TimedOut)
+    }
+
     /// Fails if a response has an error.
     pub fn check(code: ErrorCode) -> Result<(), RequestError> {
         code.is_ok()

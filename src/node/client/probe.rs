@@ -2,12 +2,13 @@
 //! they lead, how far each replica has caught up. Java's controllers answer as well.
 
 use std::{
+    collections::BTreeMap,
     sync::mpsc,
     thread,
     time::{Duration, Instant},
 };
 
-use kraftd_metadata::brokers::colocated;
+use kraftd_metadata::{brokers::colocated, configs::effective_configs::ConfigSource};
 use kraftd_protocol::{
     Epoch, ErrorCode, NodeId, OffsetAndEpoch,
     api::{ApiKey, Request, Response},
@@ -32,7 +33,7 @@ use crate::{config::Voter, transport::PeerError};
 
 /// Supported by kraftd, and by Kafka since version 3.9.
 const DESCRIBE_CLUSTER_VERSION: i16 = 1;
-pub const DESCRIBE_CONFIGS_VERSION: i16 = 4;
+const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 /// The `ConfigResource.Type` of a node's settings.
 const BROKER_RESOURCE: i8 = 4;
 /// The `EndpointType` of controllers.
@@ -267,8 +268,29 @@ pub(super) fn registered_controllers(
     Ok(voters.collect())
 }
 
+/// Returns the settings that a node has set. With a `key`, it asks only for that one.
+pub fn settings(
+    node: &Voter,
+    key: Option<&str>,
+    connector: &Connector,
+) -> Result<BTreeMap<String, String>, RequestError> {
+    let request = settings_request(node.id, key.map(|it| vec![it.to_owned()]));
+    let answer = connector.ask((&node.host, node.port), request, DESCRIBE_CONFIGS_VERSION)?;
+    let mut set = BTreeMap::new();
+    for result in answer.results {
+        if !result.error_code.is_ok() {
+            let reason = format!("it returned {}", result.error_code.name());
+            return Err(RequestError::refused(result.error_code, reason));
+        }
+        let configs = result.configs.into_iter();
+        let configs = configs.filter(|config| config.config_source != ConfigSource::Default as i8);
+        set.extend(configs.filter_map(|config| Some((config.name, config.value?))));
+    }
+    Ok(set)
+}
+
 /// Returns a request for these settings of a node, or for all. Only the node with this id serves it.
-pub fn settings_request(id: NodeId, keys: Option<Vec<String>>) -> DescribeConfigsRequest {
+fn settings_request(id: NodeId, keys: Option<Vec<String>>) -> DescribeConfigsRequest {
     let resource = DescribeConfigsResource {
         resource_type: BROKER_RESOURCE,
         resource_name: id.to_string(),

@@ -3,7 +3,7 @@
 
 use kraftd_metadata::brokers::detection;
 use kraftd_protocol::{
-    Epoch, METADATA_TOPIC, NodeId, OffsetAndEpoch, Uuid,
+    Epoch, ErrorCode, METADATA_TOPIC, NodeId, OffsetAndEpoch, Uuid,
     messages::{
         describe_quorum::{
             DescribeQuorumRequest, DescribeQuorumResponse, RequestPartitionData, RequestTopicData,
@@ -64,21 +64,25 @@ pub fn fetch_request(
     }
 }
 
-/// Returns the voters in the log, if one of these controllers knows the leader.
-pub fn voters_in_log(servers: &[(String, u16)], connector: &Connector) -> Vec<Voter> {
-    let of_leader = |address: (&str, u16)| {
-        let voters = voters_of(&ask(address, connector).ok()?);
-        (!voters.is_empty()).then_some(voters)
-    };
-    let through = |(host, port): &(String, u16)| {
-        let leader = leader((host, *port), connector)?;
-        of_leader((&leader.host, leader.port))
-    };
-    let mut each = servers.iter();
-    let direct = each.find_map(|(host, port)| of_leader((host, *port)));
-    direct
-        .or_else(|| servers.iter().find_map(through))
-        .unwrap_or_default()
+/// Returns the voters in the log, if this controller leads or knows the leader.
+pub fn voters_in_log(
+    address: (&str, u16),
+    connector: &Connector,
+) -> Result<Vec<Voter>, RequestError> {
+    let mut voters = voters_of(&ask(address, connector)?);
+    if voters.is_empty()
+        && let Some(leader) = leader(address, connector)
+        && let Ok(response) = ask((&leader.host, leader.port), connector)
+    {
+        voters = voters_of(&response);
+    }
+    match voters.is_empty() {
+        true => Err(RequestError::refused(
+            ErrorCode::LEADER_NOT_AVAILABLE,
+            "it knows no leader that responds",
+        )),
+        false => Ok(voters),
+    }
 }
 
 /// Returns the voters that one kraftd knows, also without a leader.

@@ -69,6 +69,7 @@ impl Target {
             .and_then(|mut log| Ok((log.describe_quorum()?, log.address)));
         let (response, (host, port)) = match described {
             Ok(described) => described,
+            Err(error) if error.is_silence() => return Err(error),
             Err(error) => return self.known_voters().or_else(registered).ok_or(error),
         };
         if !response.nodes.is_empty() {
@@ -101,6 +102,11 @@ impl Target {
         Ok(voters)
     }
 
+    /// Returns the voters in the log, according to the leader.
+    pub fn voters_in_log(&self) -> Result<Vec<Voter>, RequestError> {
+        self.first(quorum::voters_in_log)
+    }
+
     /// Returns the voters that the first kraftd to answer knows, also without a leader.
     pub(crate) fn known_voters(&self) -> Option<Vec<Voter>> {
         self.first(quorum::known_voters).ok()
@@ -108,7 +114,7 @@ impl Target {
 
     /// Asks all servers at once, so that a host that is down delays nothing, and returns the first success. The error
     /// says what each server has answered.
-    fn first<T: Send + 'static>(
+    pub fn first<T: Send + 'static>(
         &self,
         ask: impl Fn((&str, u16), &Connector) -> Result<T, RequestError> + Clone + Send + 'static,
     ) -> Result<T, RequestError> {

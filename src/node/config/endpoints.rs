@@ -3,7 +3,7 @@
 //! and the roles (`KafkaConfig.validateValues`).
 
 use super::{
-    Identity, Problem,
+    AUTO_JOIN, Identity, Problem,
     listeners::{self, Listener, Protocols},
     problem::requirement,
     values::Values,
@@ -288,7 +288,6 @@ impl Endpoints {
 
 /// Refuses `controller.quorum.auto.join.enable` for brokers, because only controllers join a quorum (KIP-853).
 fn auto_join(identity: &Identity) -> Result<Option<Problem>, Problem> {
-    const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
     let joins = !identity.is_controller && identity.values.boolean(AUTO_JOIN)?;
     Ok(joins.then(|| {
         requirement(format!(

@@ -81,6 +81,8 @@ use values::Values;
 pub use voters::Voter;
 pub use zookeeper::ZooKeeper;
 
+pub const AUTO_JOIN: &str = "controller.quorum.auto.join.enable";
+
 /// The settings that every node has. They are sufficient to format its directories.
 #[derive(Clone, Debug)]
 pub struct Identity {
@@ -311,7 +313,7 @@ impl Config {
             election_backoff_max_ms: values.ms("controller.quorum.election.backoff.max.ms")?,
             request_timeout_ms: timeout("controller.quorum.request.timeout.ms")?,
             retry_backoff_ms: timeout("controller.quorum.retry.backoff.ms")?,
-            auto_join: values.boolean("controller.quorum.auto.join.enable")?,
+            auto_join: values.boolean(AUTO_JOIN)?,
             append_linger_ms: values
                 .is_set(linger)
                 .then(|| values.ms(linger))

@@ -3,6 +3,7 @@
 use kraftd_base::time::Now;
 use kraftd_controller::{Caller, Controller, LogEvent, Measurements, ReadJob, RequestId};
 use kraftd_metadata::{
+    State,
     brokers::{
         Session,
         listeners::{Probe, ProbeResult},
@@ -48,6 +49,8 @@ pub enum Input {
     Status(oneshot::Sender<ControllerStatus>),
     /// A request for everything that the controller measures.
     Measure(oneshot::Sender<Measurements>),
+    /// A request for a copy of the committed metadata.
+    Metadata(oneshot::Sender<State>),
     /// The history thread is ready for the journal.
     Journal,
     /// Shut down gracefully: hand over leadership, then end.
@@ -113,6 +116,7 @@ impl Input {
             Input::Request { reply, .. } => !reply.is_closed(),
             Input::Status(reply) => !reply.is_closed(),
             Input::Measure(reply) => !reply.is_closed(),
+            Input::Metadata(reply) => !reply.is_closed(),
             Input::Response { .. } | Input::Disconnected { .. } => true,
             Input::BrokerConnection(..) | Input::Probed(..) | Input::Planned(_) => true,
             Input::Log(_) | Input::Resume | Input::Journal | Input::Shutdown => true,

@@ -24,6 +24,7 @@ mod preflight;
 mod prober;
 mod quick;
 mod replies;
+mod reports;
 pub mod runtime;
 pub mod security;
 pub mod signals;

@@ -204,6 +204,9 @@ impl Node {
             Input::Measure(reply) => {
                 let _gone = reply.send(controller.measurements(now));
             }
+            Input::Metadata(reply) => {
+                let _gone = reply.send(controller.stable_state().clone());
+            }
             Input::Journal => self.history.send(controller.take_journal()),
             Input::Shutdown => {
                 info!("shutting down");

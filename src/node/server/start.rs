@@ -30,6 +30,7 @@ use super::{
     options::controller_options,
     preflight::{Preflight, preflight},
     replies::Replies,
+    reports::Reports,
     signals::Startup,
 };
 use crate::{
@@ -128,6 +129,7 @@ pub fn run_monitored(
     let node_id = config.identity.node_id;
     let exporter =
         ExporterAgent::first(&config.identity.values).filter(|_| !http_listeners.is_empty());
+    let reporter = Reporter::new(file, config.identity.clone(), Some(cluster_id.clone()));
     let source = metrics::Source {
         dialect: config.monitoring.dialect,
         started_ms: clock.now().wall_clock_ms,
@@ -142,10 +144,10 @@ pub fn run_monitored(
         tls,
         rules: exporter.map(metrics::UserRules::start).transpose()?,
         rates: Arc::default(),
+        reports: Arc::new(Reports::new(reporter)),
     };
     monitor(source.clone());
-    let reporter = Reporter::new(file, config.identity.clone(), Some(cluster_id.clone()));
-    network_thread.spawn(http::serve(http_listeners, source, reporter));
+    network_thread.spawn(http::serve(http_listeners, source));
     let node = Node {
         driver: Driver::new(controller, shared),
         clock,

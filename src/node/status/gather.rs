@@ -12,7 +12,7 @@ use kraftd_metadata::health::Health;
 use kraftd_protocol::{NodeId, Offset, Uuid};
 
 use super::{
-    ADDRESS_VARIABLE,
+    ADDRESS_VARIABLE, Finding, Verdict,
     findings::{findings, nothing_checked},
     node::NodeStatus,
     report::{BootstrapServer, NodeError, Report, VoterReport},
@@ -22,7 +22,6 @@ use crate::{
     client::{
         connection::{Connector, RequestError},
         probe::{self, Probe, Probed},
-        quorum,
         target::Target,
     },
     config::{Identity, Voter, WarningKind, listeners::host_port},
@@ -30,6 +29,8 @@ use crate::{
     transport::PeerError,
 };
 
+/// How long a voter may take to respond. All views wait equally long, so that they reach the same verdict.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The minimum timeout for the local node. It responds without the network, and knows much about the other voters.
 const MIN_LOCAL_TIMEOUT: Duration = Duration::from_millis(250);
 /// A voter whose address is unknown counts as down if it has not fetched for Kafka's default fetch timeout.
@@ -73,8 +74,7 @@ impl Reporter {
                 timeout,
             );
         }
-        report.findings = findings(&report);
-        report
+        report.judged()
     }
 
     /// Returns the voters of a dynamic quorum. The local node names them, or else the leader, the log on the disk, or
@@ -87,11 +87,14 @@ impl Reporter {
             None => {}
         }
         let target = Target::of(identity, Connector::of(identity, timeout));
-        let mut voters = quorum::voters_in_log(&target.servers, &target.connector);
+        let (mut voters, is_silent) = match target.voters_in_log() {
+            Ok(voters) => (voters, false),
+            Err(error) => (Vec::new(), error.is_silence()),
+        };
         if voters.is_empty() && report.node_error == Some(NodeError::NotRunning) {
             voters = stored_voters(&identity.metadata_log_dir).unwrap_or_default();
         }
-        if voters.is_empty() {
+        if voters.is_empty() && !is_silent {
             voters = target.known_voters().unwrap_or_default();
         }
         voters
@@ -156,9 +159,7 @@ impl Reporter {
             BootstrapServer {
                 address: host_port(host, *port),
                 responds: probe.is_some(),
-                refusal: error
-                    .filter(|it| it.kind.is_of_security())
-                    .map(|it| format!("{} ({it})", it.kind)),
+                error: error.cloned(),
                 node: probe.and_then(Probe::kraftd_id),
             }
         };
@@ -226,17 +227,26 @@ impl Report {
 
     /// Returns the report of a command that has learnt nothing. `is_down` says that no controller has answered.
     pub fn of_failure(reason: &str, is_down: bool) -> Report {
-        Report {
-            findings: vec![nothing_checked(reason, is_down)],
-            ..Report::merge(&[], &[], Vec::new(), None, None)
-        }
+        let report = Report::merge(&[], &[], Vec::new(), None, None);
+        report.with_findings(vec![nothing_checked(reason, is_down)])
+    }
+
+    /// Finds the problems in the data that the report has now.
+    pub(super) fn judged(self) -> Report {
+        let found = findings(&self);
+        self.with_findings(found)
+    }
+
+    fn with_findings(mut self, findings: Vec<Finding>) -> Report {
+        self.findings = findings;
+        self.verdict = Verdict::of(&self);
+        self
     }
 
     /// Notes why the metadata could not be copied.
     pub fn with_metadata_error(mut self, reason: Option<String>) -> Report {
         self.metadata_error = reason;
-        self.findings = findings(&self);
-        self
+        self.judged()
     }
 
     /// Fits the commands of remedies to the shell of this process. They need `options` to reach the cluster.
@@ -247,16 +257,14 @@ impl Report {
         if self.file_node_id.is_none() {
             self.login_option = options;
         }
-        self.findings = findings(&self);
-        self
+        self.judged()
     }
 
     /// Completes a report that lacks current metadata. If there is a leader, `copy` gets it, and may copy its metadata.
     pub fn with_metadata(mut self, copy: impl FnOnce(&VoterReport) -> Option<Health>) -> Report {
         let leader = self.leading_voter().filter(|_| self.is_committing());
         self.metadata = leader.and_then(copy).or(self.metadata);
-        self.findings = findings(&self);
-        self
+        self.judged()
     }
 }
 

@@ -14,6 +14,7 @@ use kraftd_protocol::{
 use kraftd_raft::{self as raft, ReplicaProgress};
 
 use super::{
+    Verdict,
     node::{NodeStatus, PeerStatus},
     report::{
         Leader, OtherLeader, ReplicaReport, Report, STALLED_COMMIT_MS, VoterReport, VoterState,
@@ -85,6 +86,8 @@ impl Report {
         observers.sort_by_key(|it| (it.id, Reverse(it.last_fetch_ms)));
         observers.dedup_by_key(|it| it.id);
         let mut report = Report {
+            verdict: Verdict::unknown(),
+            spare: 0,
             dir: PathBuf::new(),
             listed_voters: Vec::new(),
             file_node_id: None,
@@ -113,6 +116,7 @@ impl Report {
             findings: Vec::new(),
         };
         report.usable = report.usable_voters().count();
+        report.spare = report.usable.saturating_sub(report.majority);
         report
     }
 }
@@ -353,6 +357,7 @@ impl VoterReport {
             colocated_broker: probe.colocated_broker,
             claim: probe.claim,
             certificate: probe.certificate,
+            hears_leader: probe.remarks.hears_leader,
             epoch: probe.epoch,
             leader_id: probe.leader,
             replica: ReplicaReport {
@@ -449,7 +454,7 @@ mod tests {
     use super::*;
     use crate::{
         client::connection::RequestError,
-        status::{Code, NodeError, PeerAnswer, findings::findings},
+        status::{Code, Level, NodeError, PeerAnswer, findings::findings},
     };
 
     const NOW_MS: i64 = 1_000_000;
@@ -500,31 +505,11 @@ mod tests {
     fn report_about(voter: VoterReport) -> Report {
         Report {
             dir: "data".into(),
-            listed_voters: Vec::new(),
-            file_node_id: None,
-            options: String::new(),
-            is_secured: false,
-            has_never_run: false,
-            login_option: String::new(),
-            has_address_variable: false,
-            bootstrap_servers: Vec::new(),
-            metadata_error: None,
-            is_local_only: false,
             now_ms: NOW_MS,
-            file: String::new(),
-            cluster_id: None,
-            leader: None,
-            other_leaders: Vec::new(),
-            majority: 1,
-            usable: 0,
             voters: vec![voter],
-            has_voters_in_log: false,
-            observers: Vec::new(),
             node_id: Some(NodeId(1)),
-            metadata: None,
-            node: None,
             node_error: Some(NodeError::NotRunning),
-            findings: Vec::new(),
+            ..Report::merge(&[], &[], Vec::new(), None, None)
         }
     }
 
@@ -555,13 +540,17 @@ No leader can be elected"
         assert!(found[1].what.contains("is unavailable: timed out"));
     }
 
-    /// Returns the report of voter 1 of three, which has seen no commit for five seconds. All voters respond.
-    fn stalled(leader: i32, fetched_ms: Option<i64>) -> Report {
-        let voters = [1, 2, 3].map(|id| Voter {
+    fn three_voters() -> [Voter; 3] {
+        [1, 2, 3].map(|id| Voter {
             id: NodeId(id),
             host: format!("host-{id}"),
             port: 9093,
-        });
+        })
+    }
+
+    /// Returns the report of voter 1 of three, which has seen no commit for five seconds. All voters respond.
+    fn stalled(leader: i32, fetched_ms: Option<i64>) -> Report {
+        let voters = three_voters();
         let node = json!({
             "version": "", "clusterId": "", "nodeId": 1, "nowMs": NOW_MS, "startedMs": 0, "peers": [],
             "role": "", "epoch": 7, "leaderId": leader, "hearsLeader": true, "stalledMs": 5_000,
@@ -590,6 +579,38 @@ No leader can be elected"
         };
         assert!(!report.is_committing());
         assert_eq!(findings(&report)[0].code, Code::CommitsStalled);
+    }
+
+    /// Only the link between this host and the leader has failed.
+    #[test]
+    fn a_leader_that_another_voter_hears_is_unknown_and_not_missing() {
+        let level = |hears_leader| {
+            let mut probe = Probe {
+                leader: Some(NodeId(1)),
+                ..Probe::default()
+            };
+            probe.remarks.hears_leader = hears_leader;
+            let timed_out = RequestError::new(PeerError::TimedOut, "late");
+            let probes = vec![Err(timed_out), Ok(probe), Ok(Probe::default())];
+            let report = Report::merge(&three_voters(), &three_voters(), probes, None, None);
+            report.judged().verdict.level
+        };
+        assert_eq!([true, false].map(level), [Level::Unknown, Level::Critical]);
+    }
+
+    #[test]
+    fn a_node_without_a_leader_is_critical_even_if_only_it_can_be_asked() {
+        let mut report = Report {
+            is_local_only: true,
+            ..stalled(2, None)
+        };
+        let node = report.node.as_mut().expect("a node");
+        (node.stalled_ms, node.quorum.hears_leader) = (None, false);
+        let verdict = report.judged().verdict;
+        assert_eq!(
+            (verdict.level, verdict.code),
+            (Level::Critical, Some(Code::NoLeader))
+        );
     }
 
     #[test]

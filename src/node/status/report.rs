@@ -13,10 +13,10 @@ use kraftd_security::certificate::Lifetime;
 use serde::{Serialize, Serializer};
 
 use super::{
-    Finding,
+    Finding, Verdict,
     node::{NodeStatus, PeerStatus},
 };
-use crate::{config::listeners::host_port, transport::PeerError};
+use crate::{client::connection::RequestError, config::listeners::host_port, transport::PeerError};
 
 /// A quorum is stalled if records wait, and it has committed none for this long.
 pub(crate) const STALLED_COMMIT_MS: u64 = 2_000;
@@ -25,6 +25,7 @@ pub(crate) const STALLED_COMMIT_MS: u64 = 2_000;
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
+    pub verdict: Verdict,
     pub now_ms: i64,
     /// The configuration file that names the voters.
     pub file: String,
@@ -36,6 +37,8 @@ pub struct Report {
     pub majority: usize,
     /// The number of available voters: those that respond and are not known to be unable to vote.
     pub usable: usize,
+    /// The number of voters that may still fail before the quorum loses its majority.
+    pub spare: usize,
     pub voters: Vec<VoterReport>,
     /// Whether the voters are in the log (kraft.version 1).
     pub has_voters_in_log: bool,
@@ -49,6 +52,7 @@ pub struct Report {
     pub node: Option<NodeStatus>,
     #[serde(rename = "nodeTrouble")]
     pub node_error: Option<NodeError>,
+    /// The worst come first.
     pub findings: Vec<Finding>,
     /// Whether the command lacks the Secrets with which it would ask the voters. Then only the local node's view
     /// counts.
@@ -89,8 +93,7 @@ pub struct Report {
 pub(super) struct BootstrapServer {
     pub address: String,
     pub responds: bool,
-    /// Why it does not talk to this command, if it runs.
-    pub refusal: Option<String>,
+    pub error: Option<RequestError>,
     /// The kraftd that responds there.
     pub node: Option<NodeId>,
 }
@@ -170,6 +173,9 @@ pub struct VoterReport {
     pub claim: Option<Claim>,
     #[serde(skip)]
     pub(super) certificate: Option<Lifetime>,
+    /// Whether it says that its leader responds to it. Only a kraftd says that.
+    #[serde(skip)]
+    pub(super) hears_leader: bool,
     pub epoch: Option<Epoch>,
     pub leader_id: Option<NodeId>,
     #[serde(flatten)]
@@ -276,14 +282,35 @@ impl Report {
             .filter(|_| self.is_local_only || is_shut_out)
     }
 
-    /// Whether there may be a leader that refuses this command.
+    /// Whether there may be a leader that refuses this command, or that this host cannot reach.
     pub(super) fn is_leader_unknown(&self) -> bool {
+        self.may_leader_refuse() || self.hidden_leader().is_some()
+    }
+
+    /// Whether there may be a leader that refuses this command.
+    pub(super) fn may_leader_refuse(&self) -> bool {
         let refusing = self.voters.iter().filter(|it| it.refuses_command()).count();
         let may_have_majority = match self.voters.is_empty() {
-            true => self.bootstrap_servers.iter().any(|it| it.refusal.is_some()),
+            true => self
+                .bootstrap_servers
+                .iter()
+                .any(BootstrapServer::refuses_command),
             false => refusing > 0 && self.usable + refusing >= self.majority,
         };
         self.leader.is_none() && may_have_majority
+    }
+
+    /// Returns a leader that does not respond here, but to enough voters for a majority.
+    pub(super) fn hidden_leader(&self) -> Option<NodeId> {
+        let followers = |id| {
+            let voters = self.usable_voters();
+            voters
+                .filter(move |it| it.hears_leader && it.leader_id == Some(id))
+                .count()
+        };
+        let mut silent = self.voters.iter().filter(|it| it.error.is_some());
+        let leader = silent.find(|it| followers(it.id) >= (self.majority - 1).max(1))?;
+        self.leader.is_none().then_some(leader.id)
     }
 
     /// Whether a leader has committed in its epoch, and a majority is available. The quorum may still be stalled.
@@ -395,6 +422,14 @@ impl Report {
             .iter()
             .filter(|voter| !voter.is_foreign && !self.is_refused(voter.id));
         ours.filter_map(|voter| voter.epoch).max()
+    }
+}
+
+impl BootstrapServer {
+    pub(super) fn refuses_command(&self) -> bool {
+        self.error
+            .as_ref()
+            .is_some_and(|it| it.kind.is_of_security())
     }
 }
 

@@ -1,37 +1,56 @@
-//! Formats the text of `kraftd status`: the leader, a line for each voter and observer, what the local node
-//! reports about itself, and the problems found.
+//! Formats the text of `kraftd status`: the leader, the verdict, a line for each voter and observer, what the
+//! local node reports about itself, and the problems found.
 
 use std::{collections::BTreeMap, fmt::Write};
 
 use kraftd_base::words::{brokers, counted, escaped, listed};
 use kraftd_metadata::{
     brokers::detection::{Detection, Detections},
-    configs::minimum::Source,
-    overview::{BrokerView, Overview},
+    configs::minimum::{ASSUMED, Minimum},
+    overview::{BrokerView, Overview, Totals},
 };
-use kraftd_protocol::NodeId;
+use kraftd_protocol::{
+    NodeId,
+    features::{FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion},
+};
 use kraftd_raft::StandingStatus;
+use textwrap::WordSplitter;
 
 use super::{
     findings::VERBATIM,
     node::{NodeStatus, PeerAnswer, PeerStatus},
     report::{ReplicaReport, Report, VoterReport},
+    table,
 };
 
 /// A node retries a failed request for as long as it needs the other voter. If the last attempt is older than this, the
 /// node has stopped trying, and the failure says nothing about the present.
 const CURRENT_FAILURE_MS: i64 = 3000;
 
-/// Formats the report, without wrapping its lines.
-pub fn format(report: &Report) -> String {
+/// Formats the report. Without the `width` of a terminal, no line is wrapped.
+pub fn format(report: &Report, width: Option<usize>) -> String {
+    let verdict = &report.verdict;
+    let verdict = format!("Verdict: {}. {}", verdict.level, verdict.reason);
     let mut text = match report.node.as_ref().filter(|_| report.is_local_only) {
-        Some(node) => local_headline(node),
-        None => format!("{}\n\n{}", headline(report), table(report)),
+        Some(node) => format!(
+            "{}\n{verdict}\nThis command cannot read the Secrets, so it has not asked the other voters.\n",
+            local_headline(node)
+        ),
+        None => format!(
+            "{}\n{verdict}\n{}\n\n{}",
+            headline(report),
+            source_of_voters(report),
+            table::format(&rows(report), width)
+        ),
     };
-    if let Some(health) = &report.metadata {
-        let _ = writeln!(text, "\n{}", totals(&health.overview));
-        text.extend(assumed_minimum(&health.overview).map(|it| format!("{it}\n")));
-        text.extend(health.overview.moves.as_ref().map(|it| format!("{it}\n")));
+    if let Some(overview) = report.metadata.as_ref().map(|it| &it.overview) {
+        let _ = writeln!(text, "\n{}", totals(overview));
+        let notes = [
+            assumed_minimum(overview.default_min_isr, &overview.counts),
+            overview.moves.as_ref().map(ToString::to_string),
+            features(&overview.features),
+        ];
+        text.extend(notes.into_iter().flatten().map(|it| it + "\n"));
     }
     if let Some(leader) = &report.leader {
         let topics = report.metadata.as_ref().map(|it| &it.lone_replica_topics);
@@ -43,22 +62,21 @@ pub fn format(report: &Report) -> String {
     for finding in &report.findings {
         let _ = write!(text, "\n{finding}\n");
     }
-    text
+    match width {
+        Some(width) => wrap(&text, width),
+        None => text,
+    }
 }
 
-/// Wraps the lines of a formatted report at this width.
-pub fn wrap(text: &str, columns: usize) -> String {
-    /// Continuation lines of a table row are aligned behind the column of ids.
-    const CELLS: &str = "      ";
+fn wrap(text: &str, width: usize) -> String {
     let fill = |line: &str| {
         let indent = match line.chars().next() {
             _ if line.starts_with(VERBATIM) => return line.to_owned(),
-            Some('0'..='9') => CELLS,
             Some('!') => "  ",
             _ => &line[..line.len() - line.trim_start().len()],
         };
-        let options = textwrap::Options::new(columns).subsequent_indent(indent);
-        textwrap::fill(line, options)
+        let options = textwrap::Options::new(width).subsequent_indent(indent);
+        textwrap::fill(line, options.word_splitter(WordSplitter::NoHyphenation))
     };
     let lines: Vec<String> = text.lines().map(fill).collect();
     lines.join("\n")
@@ -68,7 +86,7 @@ fn local_headline(node: &NodeStatus) -> String {
     let leader = node.quorum.leader_id.filter(|_| node.quorum.hears_leader);
     let leader = leader.map_or("no leader".to_owned(), |id| format!("the leader is {id}"));
     format!(
-        "Cluster {}: {leader}, according to node {}.\nThis command cannot read the Secrets, so it has not asked the other voters.\n",
+        "Cluster {}: {leader}, according to node {}.",
         node.cluster_id, node.node_id
     )
 }
@@ -95,16 +113,18 @@ fn headline(report: &Report) -> String {
         None if report.is_leader_unknown() => "the leader is unknown".to_owned(),
         None => "no leader".to_owned(),
     };
-    let source = if report.has_voters_in_log {
-        "stored in the metadata log (kraft.version 1)".to_owned()
-    } else {
-        format!("listed in {}", report.file)
-    };
-    let availability = match report.is_leader_unknown() || report.only_witness().is_some() {
+    let availability = match report.may_leader_refuse() || report.only_witness().is_some() {
         true => "controllers refuse this command".to_owned(),
         false => availability(report),
     };
-    format!("{cluster}: {leader}; {availability}.\nThe voters are {source}.")
+    format!("{cluster}: {leader}; {availability}.")
+}
+
+fn source_of_voters(report: &Report) -> String {
+    match report.has_voters_in_log {
+        true => "The voters are stored in the metadata log (kraft.version 1).".to_owned(),
+        false => format!("The voters are listed in {}.", report.file),
+    }
 }
 
 /// Returns a text like `2 of 3 voters available, 2 needed`.
@@ -114,7 +134,7 @@ pub(super) fn availability(report: &Report) -> String {
     format!("{usable} of {voters} available, {majority} needed")
 }
 
-fn table(report: &Report) -> String {
+fn rows(report: &Report) -> Vec<[String; 9]> {
     let last_title = match &report.node {
         Some(node) => format!("LAST RESPONSE TO NODE {}", node.node_id),
         None => String::new(),
@@ -149,7 +169,7 @@ fn table(report: &Report) -> String {
     others.sort_by_key(|it| it.id);
     let row = |it: &ReplicaReport| observer_row(it, brokers.get(&it.id).copied(), report.now_ms);
     rows.extend(others.iter().map(row));
-    columns(&rows)
+    rows
 }
 
 fn totals(overview: &Overview) -> String {
@@ -166,12 +186,29 @@ fn totals(overview: &Overview) -> String {
     )
 }
 
-/// Returns a warning if partitions may be below a minimum that the controllers do not know.
-pub fn assumed_minimum(overview: &Overview) -> Option<&'static str> {
-    let matters = overview.counts.under_replicated > overview.counts.under_min_isr;
-    (overview.default_min_isr.source == Source::Unknown && matters).then_some(
-        "The metadata has no default for min.insync.replicas. If the brokers' files set one above 1, more partitions may refuse writes.",
-    )
+/// Says that the counts rest on an assumed minimum, if that matters now.
+pub fn assumed_minimum(minimum: Minimum, counts: &Totals) -> Option<String> {
+    let matters = counts.under_replicated > counts.under_min_isr - counts.under_assumed_min_isr;
+    (minimum.known().is_none() && matters).then(|| {
+        format!(
+            "Only the brokers know their min.insync.replicas. It is assumed to be {ASSUMED}, or 1 for a partition with \
+             fewer than three replicas. Set the real value in the files of the controllers, too."
+        )
+    })
+}
+
+/// Lists the features, including those that are off. The line about the voters has kraft.version.
+pub(crate) fn features(levels: &BTreeMap<String, i16>) -> Option<String> {
+    let version = MetadataVersion(*levels.get(METADATA_VERSION)?).name()?;
+    let names = FEATURES
+        .iter()
+        .map(|it| it.name)
+        .filter(|it| *it != KRAFT_VERSION);
+    let others = names.map(|name| format!(", {name}={}", levels.get(name).unwrap_or(&0)));
+    Some(format!(
+        "Features: {METADATA_VERSION}={version}{}.",
+        String::from_iter(others)
+    ))
 }
 
 /// Returns a line for each obstacle to early fencing. `topics` has those that would be left with a lone replica.
@@ -203,22 +240,6 @@ pub fn late_detections(detections: &Detections, topics: &BTreeMap<NodeId, String
         None => "`kraftd broker list` names such a topic, and the cure.\n".to_owned(),
     });
     by_reason.into_iter().map(line).chain(cure).collect()
-}
-
-/// Aligns the columns of a table: each is as wide as its longest cell.
-pub fn columns<const N: usize>(rows: &[[String; N]]) -> String {
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
-    let widths: Vec<usize> = (0..N).map(|it| width(it).unwrap_or(0)).collect();
-    let mut text = String::new();
-    for row in rows {
-        let cells = row.iter().zip(&widths);
-        let line: String = cells
-            .map(|(cell, width)| format!("{cell:<width$}  "))
-            .collect();
-        text += line.trim_end();
-        text += "\n";
-    }
-    text
 }
 
 fn voter_row(voter: &VoterReport, report: &Report) -> [String; 9] {
@@ -266,7 +287,7 @@ fn observer_row(observer: &ReplicaReport, broker: Option<&BrokerView>, now_ms: i
         observer.id.to_string(),
         or_dash(broker.and_then(|it| it.address.as_deref()).map(escaped)),
         broker.map_or("observer".to_owned(), |it| {
-            format!("{} broker{}", it.state, it.mode_suffix())
+            format!("{} broker{}", it.state, it.remarks())
         }),
         "-".to_owned(),
         "-".to_owned(),
@@ -385,9 +406,9 @@ mod tests {
 
     #[test]
     fn long_lines_are_wrapped_to_the_width_of_the_terminal() {
-        let text = "NODE  ADDRESS\n2     kafka-2:9093  Fetch: done, 10 s ago\n\n! There is no leader.\n  Ask again soon.";
-        let expected = "NODE  ADDRESS\n2     kafka-2:9093\n      Fetch: done, 10 s\n      ago\n\n! There is no leader.\n  Ask \
-                        again soon.";
+        let text = "! There is no leader in epoch 7.\n    Ask again, with --timeout 30s.";
+        let expected =
+            "! There is no leader in\n  epoch 7.\n    Ask again, with\n    --timeout 30s.";
         assert_eq!(wrap(text, 24), expected);
         assert_eq!(wrap(text, 80), text);
         let command = format!("{VERBATIM}kraftd broker resume 101 -c controller.properties");

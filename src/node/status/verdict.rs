@@ -1,73 +1,123 @@
-//! Sums up a report for a monitor: are clients served?
+//! Sums up a report: are clients served? The text, the JSON, the monitor's line, the web page and the metrics all show
+//! this one verdict.
 
-use kraftd_metadata::{health::Health, overview::BrokerState};
+use std::fmt;
+
+use kraftd_base::words::counted;
+use serde::{Serialize, Serializer};
 
 use super::{Code, Report, text::availability};
 
-/// The numbers are the exit codes of monitoring plugins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    Well = 0,
-    Degraded = 1,
-    Outage = 2,
-    Unknown = 3,
+/// Scripts read its JSON, so the serialized names must not change.
+#[derive(Clone, Debug, Serialize)]
+pub struct Verdict {
+    pub level: Level,
+    /// The finding that decides the verdict. It is the first of the report.
+    pub code: Option<Code>,
+    /// Why the verdict has this level, on one line.
+    pub reason: String,
+}
+
+/// How bad a finding or a whole report is. The worst level is the greatest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    Healthy,
+    /// Something needs attention, but nothing shows that clients fail.
+    Warning,
+    /// An outage cannot be ruled out, because something could not be checked.
+    Unknown,
+    /// The quorum does not work, or clients fail.
+    Critical,
 }
 
 impl Verdict {
-    pub fn of(report: &Report) -> Verdict {
-        let has = |code| report.findings.iter().any(|it| it.code == code);
-        let is_unchecked = has(Code::NotChecked);
-        if report.is_leader_unknown() || is_unchecked && report.leader.is_none() {
-            return Verdict::Unknown;
-        }
-
-        let mut refused_topics = report.leader.iter().flat_map(|it| &it.refused_topics);
-        let fails_clients = report
-            .metadata
-            .as_ref()
-            .is_some_and(has_unserved_partitions)
-            || has(Code::SharedAddress)
-            || refused_topics.any(|it| it.internal_name.is_some());
-        match () {
-            () if !report.is_working() || fails_clients => Verdict::Outage,
-            () if is_unchecked => Verdict::Unknown,
-            () if !report.findings.is_empty() => Verdict::Degraded,
-            () if report.is_local_only => Verdict::Unknown,
-            () if has_no_brokers(report) => Verdict::Degraded,
-            () => Verdict::Well,
+    /// The findings of the report must be sorted, the worst first.
+    pub(super) fn of(report: &Report) -> Verdict {
+        let metadata = report.metadata.as_ref();
+        let has_no_brokers = metadata.is_some_and(|it| it.overview.brokers.is_empty());
+        match &report.findings[..] {
+            [worst, others @ ..] => {
+                let mut reason = sentences(&worst.what);
+                if !others.is_empty() {
+                    reason += &format!(" ({})", counted(others.len(), "more finding"));
+                }
+                Verdict {
+                    level: worst.level,
+                    code: Some(worst.code),
+                    reason,
+                }
+            }
+            [] if report.is_local_only => Verdict::new(
+                Level::Unknown,
+                "This command could ask only the local node.",
+            ),
+            [] if has_no_brokers => Verdict::new(
+                Level::Warning,
+                "No broker is registered. If one has tried, its log says why it failed.",
+            ),
+            [] => Verdict::new(Level::Healthy, &format!("{}.", availability(report))),
         }
     }
 
-    /// Returns one line with the verdict and the first finding.
-    pub fn line(self, report: &Report) -> String {
-        let label = ["OK", "WARNING", "CRITICAL", "UNKNOWN"][self as usize];
-        let text = match report.findings.first() {
-            Some(first) => format!("[{}] {}", first.code, first.what),
-            None if report.is_local_only => {
-                "This command could ask only the local node.".to_owned()
-            }
-            None if has_no_brokers(report) => {
-                "No broker is registered. If one has tried, its log says why it failed.".to_owned()
-            }
-            None => format!("{}.", availability(report)),
+    /// Returns the verdict before any check has ended.
+    pub fn unknown() -> Verdict {
+        Verdict::new(Level::Unknown, "No check has ended yet.")
+    }
+
+    fn new(level: Level, reason: &str) -> Verdict {
+        Verdict {
+            level,
+            code: None,
+            reason: reason.to_owned(),
+        }
+    }
+
+    /// Returns the output of a monitoring plugin.
+    pub fn monitor_line(&self) -> String {
+        let label = match self.level {
+            Level::Healthy => "OK".to_owned(),
+            level => level.name().to_uppercase(),
         };
-        let sentences = text
-            .lines()
-            .map(|line| format!(" {}.", line.trim().trim_end_matches('.')));
+        let code = self.code.map(|it| format!("[{it}] ")).unwrap_or_default();
         // Monitors take what follows a bar for measurements.
-        format!("{label}:{}", String::from_iter(sentences).replace('|', " "))
+        format!("{label}: {code}{}", self.reason.replace('|', " "))
     }
 }
 
-fn has_no_brokers(report: &Report) -> bool {
-    report
-        .metadata
-        .as_ref()
-        .is_some_and(|it| it.overview.brokers.is_empty())
+fn sentences(lines: &str) -> String {
+    let sentence = |line: &str| format!("{}.", line.trim().trim_end_matches('.'));
+    Vec::from_iter(lines.lines().map(sentence)).join(" ")
 }
 
-fn has_unserved_partitions(health: &Health) -> bool {
-    let (brokers, counts) = (&health.overview.brokers, &health.overview.counts);
-    counts.under_min_isr > 0
-        || !brokers.is_empty() && brokers.iter().all(|it| it.state != BrokerState::Active)
+impl Level {
+    pub fn name(self) -> &'static str {
+        match self {
+            Level::Healthy => "healthy",
+            Level::Warning => "warning",
+            Level::Unknown => "unknown",
+            Level::Critical => "critical",
+        }
+    }
+
+    /// Returns the exit code of a monitoring plugin.
+    pub fn exit_code(self) -> u8 {
+        match self {
+            Level::Healthy => 0,
+            Level::Warning => 1,
+            Level::Critical => 2,
+            Level::Unknown => 3,
+        }
+    }
+}
+
+impl fmt::Display for Level {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl Serialize for Level {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
 }

@@ -13,16 +13,18 @@ const WARNING_S: i64 = 14 * DAY_S;
 pub struct Lifetime {
     begin_s: i64,
     end_s: i64,
+    is_of_authority: bool,
 }
 
 impl Lifetime {
     /// Returns the lifetime of the certificate that expires first.
     pub fn of_chain(chain: &[impl AsRef<[u8]>]) -> Option<Lifetime> {
         let parsed = chain.iter().flat_map(|it| Certificate::parse(it.as_ref()));
-        let first = parsed.min_by_key(Certificate::expires_at_s)?;
+        let (depth, first) = parsed.enumerate().min_by_key(|(_, it)| it.expires_at_s())?;
         Some(Lifetime {
             begin_s: first.0.validity().not_before.timestamp(),
             end_s: first.expires_at_s(),
+            is_of_authority: depth > 0,
         })
     }
 
@@ -30,12 +32,16 @@ impl Lifetime {
     /// when about a third of its lifetime is left, so its warning begins only after that.
     pub fn warning(self, now_s: i64) -> Option<String> {
         let warning_s = WARNING_S.min((self.end_s - self.begin_s) / 5);
-        Some(match self.end_s - now_s {
+        let expires = match self.end_s - now_s {
             ..0 => "has expired".to_owned(),
             left_s if left_s > warning_s => return None,
             0..HOUR_S => "expires within an hour".to_owned(),
             left_s @ HOUR_S..DAY_S => format!("expires in {}", counted(left_s / HOUR_S, "hour")),
             left_s => format!("expires in {}", counted(left_s / DAY_S, "day")),
+        };
+        Some(match self.is_of_authority {
+            true => format!("is signed by an authority whose certificate {expires}"),
+            false => expires,
         })
     }
 }
@@ -56,6 +62,7 @@ mod tests {
             let lifetime = Lifetime {
                 begin_s: -days * DAY_S,
                 end_s: 0,
+                is_of_authority: false,
             };
             assert_eq!(lifetime.warning(-left_s).as_deref(), expected);
         }

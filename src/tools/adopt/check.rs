@@ -76,7 +76,7 @@ fn can_stop(node: &StoppedNode) -> Outcome<Option<String>> {
     let mut inquiry = Inquiry::new(
         Demands {
             stopping: vec![id],
-            typed_min_isr: Some(minimum.value),
+            typed_min_isr: minimum.known().or(Some(1)),
             ..Demands::default()
         },
         options,

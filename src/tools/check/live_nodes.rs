@@ -1,10 +1,10 @@
 //! What `kraftd check --cluster` learns from the controllers of a running quorum instead of their log: their releases,
 //! their roles, and the settings of the leader.
 
-use std::{collections::BTreeMap, path::Path};
+use std::path::Path;
 
 use kraftd_base::words::listed;
-use kraftd_metadata::{State, configs::effective_configs::ConfigSource};
+use kraftd_metadata::State;
 use kraftd_node::{
     client::{
         connection::Connector,
@@ -45,7 +45,8 @@ impl LiveNodes {
                 settings: Err("its address is unknown".to_owned()),
             };
         };
-        let voters = quorum::voters_in_log(&[(leader.host.clone(), leader.port)], connector);
+        let voters =
+            quorum::voters_in_log((&leader.host, leader.port), connector).unwrap_or_default();
         let with_release = |it: &Voter| (it.id, api_versions((&it.host, it.port), connector));
         let versions = api_versions((&leader.host, leader.port), connector);
         LiveNodes {
@@ -172,24 +173,14 @@ fn api_versions(address: (&str, u16), connector: &Connector) -> Option<ApiVersio
 
 /// Returns the values that are set on a controller, except for secrets.
 fn settings(node: &Voter, connector: &Connector) -> Result<Values, String> {
-    let request = probe::settings_request(node.id, None);
-    let address = (node.host.as_str(), node.port);
-    let answer = connector.ask(address, request, probe::DESCRIBE_CONFIGS_VERSION);
-    let answer = answer.map_err(|error| error.to_string())?;
-    let mut set = BTreeMap::new();
-    for result in answer.results {
-        if !result.error_code.is_ok() {
-            return Err(format!("it returned {}", result.error_code.name()));
-        }
-        let configs = result.configs.into_iter();
-        let configs = configs.filter(|config| config.config_source != ConfigSource::Default as i8);
-        set.extend(configs.filter_map(|config| Some((config.name, config.value?))));
-    }
+    let set = probe::settings(node, None, connector).map_err(|error| error.to_string())?;
     Ok(Values::of(set))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     fn errors_with(key: &str, value: &str) -> Vec<String> {

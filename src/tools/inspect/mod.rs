@@ -40,8 +40,11 @@ pub fn cluster_id_of(node: &Identity) -> Result<Option<String>, String> {
 
 /// Returns options with the `min.insync.replicas` in a node's file.
 pub fn options_of(node: Option<&Identity>) -> metadata::Options {
-    let values = node.map(|it| &it.values);
-    let min_isr = values.and_then(|values| values.set_text(MIN_INSYNC_REPLICAS));
+    options_with_minimum(node.and_then(|it| it.values.set_text(MIN_INSYNC_REPLICAS)))
+}
+
+/// Returns the options of a file that has at most this `min.insync.replicas`.
+pub fn options_with_minimum(min_isr: Option<&str>) -> metadata::Options {
     let min_isr = min_isr.map(|value| (MIN_INSYNC_REPLICAS.to_owned(), value.to_owned()));
     metadata::Options {
         node_id: NodeId::NONE,

@@ -46,7 +46,7 @@ impl Filter<'_> {
                 Condition::Reassigning => partition.is_reassigning(),
                 _ if partition.short_isr_size().is_none() => false,
                 _ => {
-                    let min_isr = self.minimum.of_topic(state, key.topic_id);
+                    let min_isr = self.minimum.of_partition(state, key.topic_id, partition);
                     Condition::of(partition, min_isr) <= *condition
                 }
             };

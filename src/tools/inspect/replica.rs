@@ -52,12 +52,10 @@ pub enum ReadError {
 impl ReadError {
     /// Whether the quorum is down, or has no leader.
     pub fn is_outage(&self) -> bool {
-        use PeerError::*;
         let ReadError::Request(error) = self else {
             return matches!(self, ReadError::Unfinished);
         };
-        error.code == ErrorCode::LEADER_NOT_AVAILABLE
-            || matches!(error.kind, Refused | Unreachable | UnknownName | TimedOut)
+        error.code == ErrorCode::LEADER_NOT_AVAILABLE || error.is_silence()
     }
 }
 

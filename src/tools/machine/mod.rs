@@ -31,10 +31,18 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 pub fn read_with_timeout<T: Send + 'static>(
     read: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
+    within(DISK_TIMEOUT, read)
+}
+
+/// Returns the result of some work, or `None` if it takes too long. Its thread is then abandoned.
+pub fn within<T: Send + 'static>(
+    limit: Duration,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
     let (done, result) = mpsc::channel();
-    let thread = thread::Builder::new().spawn(move || done.send(read()));
+    let thread = thread::Builder::new().spawn(move || done.send(work()));
     thread.ok()?;
-    result.recv_timeout(DISK_TIMEOUT).ok()
+    result.recv_timeout(limit).ok()
 }
 
 /// Returns advice if a directory belongs to another user. That user's node could not open files that this process

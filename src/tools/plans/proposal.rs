@@ -6,7 +6,7 @@ use kraftd_base::words::escaped;
 use kraftd_metadata::{
     State,
     moves::{
-        command::Command,
+        command::{Command, matches},
         operator_requests::Mode,
         plan::{Constraints, Goal, Plan},
         planned_move::Move,
@@ -14,7 +14,7 @@ use kraftd_metadata::{
         survey::Survey,
     },
 };
-use kraftd_protocol::NodeId;
+use kraftd_protocol::{NodeId, Uuid};
 
 use crate::failure::{Outcome, fail};
 
@@ -117,18 +117,14 @@ impl Proposal {
 
     /// Whether it has moves, or begins to keep a broker empty.
     pub fn changes_anything(&self, state: &State) -> bool {
-        let is_left =
-            |id: &NodeId| state.operator_requests().mode(*id) == Some(Mode::PartlyDrained);
+        let is_left = |id: &NodeId| state.mode(*id) == Some(Mode::PartlyDrained);
         !(self.plan.moves.is_empty() && self.encoded.header.drains.iter().all(is_left))
     }
 }
 
 /// Returns the brokers that the plan must empty. One plan has all drains, and a drained broker needs none.
 fn drains(state: &State, command: &Command) -> BTreeSet<NodeId> {
-    let is_open = |id: &NodeId| {
-        state.operator_requests().mode(*id) != Some(Mode::Drained)
-            || state.topics.has_replica_on(*id)
-    };
+    let is_open = |id: &NodeId| state.mode(*id) != Some(Mode::Drained);
     let all = |named: &BTreeSet<NodeId>| {
         named
             .iter()
@@ -159,19 +155,18 @@ fn narrow(state: &State, command: &Command, constraints: &mut Constraints) -> Ou
             "--by size needs the sizes of the partitions. Add --bootstrap-server with the address of a broker."
         );
     }
-    for name in &command.topics {
-        let id = state
-            .topics
-            .id(name)
-            .ok_or_else(|| format!("There is no topic {}.", escaped(name)))?;
-        constraints.topics.insert(id);
+    if !command.topics.is_empty() {
+        constraints.topics = chosen_topics(state, command)?;
     }
     let members = command.goal.members(state);
     for id in command.targets.iter().filter(|id| !members.contains(id)) {
         let cause = match state.brokers.get(*id) {
             None => "is not registered",
             Some(it) if !it.has_uncordoned_directory() => "has only cordoned log directories",
-            Some(it) if it.is_active() || state.operator_requests().avoids(*id) => "is drained",
+            Some(_) if state.operator_requests().avoids(*id) => {
+                &format!("is drained. To end that, run `kraftd broker drain {id} --cancel`")
+            }
+            Some(it) if it.is_active() => "is drained",
             // The running plan may wait for it.
             Some(_) if state.operator_requests().plan().is_some() => continue,
             Some(_) => "is fenced",
@@ -180,4 +175,24 @@ fn narrow(state: &State, command: &Command, constraints: &mut Constraints) -> Ou
     }
     constraints.targets.extend(&command.targets);
     Ok(())
+}
+
+/// Fails if a name or a pattern selects no topic, because it is probably misspelt. Only a pattern that excludes topics
+/// may match none.
+fn chosen_topics(state: &State, command: &Command) -> Outcome<BTreeSet<Uuid>> {
+    let (included, excluded) = command.topic_patterns();
+    let mut names = included.names.iter().chain(&excluded.names);
+    if let Some(name) = names.find(|it| !state.topics.contains(it)) {
+        return fail!("There is no topic {}.", escaped(name));
+    }
+    let is_idle = |pattern: &&&str| !state.topics.iter().any(|(name, _)| matches(pattern, name));
+    if let Some(pattern) = included.patterns.iter().find(is_idle) {
+        return fail!("No topic matches {}.", escaped(pattern));
+    }
+
+    let chosen = BTreeSet::from_iter(command.chosen_topics(state));
+    if chosen.is_empty() {
+        return fail!("--exclude-topic leaves no topic.");
+    }
+    Ok(chosen)
 }

@@ -274,7 +274,6 @@ pub fn left_out(state: &State, constraints: &Constraints) -> Vec<String> {
         .filter(|(id, _)| !members.contains(id) && (targets.is_empty() || targets.contains(id)));
     let lines = others.map(|(id, broker)| match () {
         () if let Some(mode) = state
-            .operator_requests()
             .mode(id)
             .filter(|_| state.operator_requests().avoids(id)) =>
         {

@@ -81,7 +81,10 @@ impl Quorum {
         let connector = Connector::like(self.identity.as_ref(), ANSWER_TIMEOUT);
         let mut has_leader = quorum::has_leader(&voters, &connector);
         if !has_leader {
-            let newest = quorum::voters_in_log(&self.bootstrap_servers, &connector);
+            let mut servers = self.bootstrap_servers.iter();
+            let newest = servers
+                .find_map(|(host, port)| quorum::voters_in_log((host, *port), &connector).ok())
+                .unwrap_or_default();
             has_leader = quorum::has_leader(&newest, &connector);
             if has_leader {
                 voters = newest;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kraftd_base::words::{counted, listed};
 use kraftd_node::{
     client::target::Target,
-    config::{Config, Identity},
+    config::{AUTO_JOIN, Config, Identity},
     log::{directory, meta_properties},
 };
 use kraftd_protocol::{
@@ -30,12 +30,12 @@ use crate::{
 /// How long a new voter may take to catch up, and the quorum to commit a change.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Makes the running controller of a node a voter, unless it is one. Returns its id.
-pub fn add(target: Target, node: &Identity) -> Outcome<NodeId> {
+/// Makes the running controller of a node a voter, unless it is one. Returns its id, and whether it was added.
+pub fn add(target: Target, node: &Identity) -> Outcome<(NodeId, bool)> {
     let config = Config::of(node.values.clone())?;
     let controller = Layout::read(node)?.controller(node);
     let (id, dir) = (controller.node_id, &controller.metadata_log_dir);
-    let quorum = reach(target)?;
+    let (quorum, mut is_added) = (reach(target)?, false);
     quorum.change(|view| {
         // A controller that starts with an empty log takes a new directory id.
         let stored = meta_properties::read(dir)?.filter(|it| it.node_id == id);
@@ -68,6 +68,7 @@ pub fn add(target: Target, node: &Identity) -> Outcome<NodeId> {
         // The leader itself waits until the new voter has caught up.
         let voters = Vec::from_iter(view.voters().map(|it| it.id));
         check_majority(&quorum, view, &voters, voters.len() + 1)?;
+        is_added = true;
         let listeners = config.listeners().map(|it| Listener {
             name: it.advertised.name.clone(),
             host: it.advertised.host.clone(),
@@ -84,13 +85,19 @@ pub fn add(target: Target, node: &Identity) -> Outcome<NodeId> {
         };
         Ok(Step::Send(request.into()))
     })?;
-    Ok(id)
+    Ok((id, is_added))
 }
 
-/// Removes a voter, but only if it has this directory id. Returns whether there was such a voter.
-pub fn remove(target: Target, id: NodeId, mut directory_id: Option<Uuid>) -> Outcome<bool> {
-    let (quorum, mut was_voter) = (reach(target)?, false);
+/// Removes a voter, but only if it has this directory id. Returns whether there was such a voter, and the voters
+/// that remain.
+pub fn remove(
+    target: Target,
+    id: NodeId,
+    mut directory_id: Option<Uuid>,
+) -> Outcome<(bool, Vec<NodeId>)> {
+    let (quorum, mut was_voter, mut remaining) = (reach(target)?, false, Vec::new());
     quorum.change(|view| {
+        remaining = view.voters().map(|it| it.id).collect();
         // Meanwhile the node may have joined again with a new disk.
         let is_meant =
             |it: &ReplicaKey| it.directory_id == *directory_id.get_or_insert(it.directory_id);
@@ -102,6 +109,12 @@ pub fn remove(target: Target, id: NodeId, mut directory_id: Option<Uuid>) -> Out
             return fail!("Controller {id} is the only voter. Add another one first.");
         }
         check_majority(&quorum, view, &others, others.len())?;
+        if view.has_kept_up(id) && view.has_turned_on(id, AUTO_JOIN, &quorum.target.connector) {
+            return fail!(
+                "Controller {id} runs with {AUTO_JOIN}=true, so it would add itself again. Stop it, or restart it \
+                 without that setting. Then repeat this command."
+            );
+        }
         was_voter = true;
         let request = RemoveRaftVoterRequest {
             cluster_id: quorum.target.cluster_id.clone(),
@@ -111,7 +124,7 @@ pub fn remove(target: Target, id: NodeId, mut directory_id: Option<Uuid>) -> Out
         };
         Ok(Step::Send(request.into()))
     })?;
-    Ok(was_voter)
+    Ok((was_voter, remaining))
 }
 
 /// Fails at once if the controllers refuse this command. An election is worth a wait.

@@ -7,7 +7,11 @@ use std::{
 };
 
 use kraftd_node::{
-    client::{connection::Connector, quorum, target::Target},
+    client::{
+        connection::{Connector, RequestError},
+        probe, quorum,
+        target::Target,
+    },
     config::Voter,
 };
 use kraftd_protocol::{
@@ -56,23 +60,11 @@ impl Quorum {
     }
 
     pub fn view(&self) -> Outcome<View> {
-        let ask = |(host, port): &(String, u16)| {
-            let leader = quorum::leader((host, *port), &self.target.connector)?;
-            if self.target.cluster_id.is_some() {
-                self.target
-                    .leader_through((&leader.host, leader.port))
-                    .ok()?;
-            }
-            let response = quorum::ask((&leader.host, leader.port), &self.target.connector).ok()?;
-            let state = response.topics.first()?.partitions.first()?.clone();
-            let is_committing = state.error_code.is_ok() && state.high_watermark.known().is_some();
-            is_committing.then_some(View {
-                leader,
-                state,
-                response,
-            })
-        };
-        self.target.servers.iter().find_map(ask).ok_or_else(|| {
+        let target = self.target.clone();
+        let view = self
+            .target
+            .first(move |address, _| View::through(address, &target));
+        view.map_err(|_| {
             "no controller names a leader that describes the quorum. Start the other voters, and \
              see `kraftd status`"
                 .into()
@@ -143,6 +135,26 @@ impl Quorum {
 }
 
 impl View {
+    /// Asks the leader that this controller names.
+    fn through(address: (&str, u16), target: &Target) -> Result<View, RequestError> {
+        let no_leader =
+            || RequestError::refused(ErrorCode::LEADER_NOT_AVAILABLE, "no leader commits");
+        let leader = quorum::leader(address, &target.connector).ok_or_else(no_leader)?;
+        if target.cluster_id.is_some() {
+            target.leader_through((&leader.host, leader.port))?;
+        }
+        let response = quorum::ask((&leader.host, leader.port), &target.connector)?;
+        let state = quorum::partition_of(response.clone())?;
+        if !state.error_code.is_ok() || state.high_watermark.known().is_none() {
+            return Err(no_leader());
+        }
+        Ok(View {
+            leader,
+            state,
+            response,
+        })
+    }
+
     pub fn voters(&self) -> impl Iterator<Item = ReplicaKey> {
         let key = |it: &ReplicaState| ReplicaKey {
             id: it.replica_id,
@@ -156,6 +168,18 @@ impl View {
         let node = self.response.nodes.iter().find(|node| node.node_id == id);
         let mut listeners = node.into_iter().flat_map(|node| &node.listeners);
         listeners.any(|it| connector.connect((&it.host, it.port)).is_ok())
+    }
+
+    /// Returns whether a running voter says that it has this setting turned on.
+    pub fn has_turned_on(&self, id: NodeId, key: &str, connector: &Connector) -> bool {
+        let voter = quorum::voters_of(&self.response)
+            .into_iter()
+            .find(|it| it.id == id);
+        let settings = voter.and_then(|it| probe::settings(&it, Some(key), connector).ok());
+        settings.is_some_and(|it| {
+            it.get(key)
+                .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+        })
     }
 
     /// Returns whether a voter follows the leader closely.

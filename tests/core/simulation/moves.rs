@@ -106,9 +106,9 @@ pub fn check_record(
         MetadataRecord::Config(config) if config.name == DRAIN => {
             for id in BROKERS
                 .map(NodeId)
-                .filter(|id| before.operator_requests().mode(*id) == Some(Mode::Draining))
+                .filter(|id| before.operator_requests().stored_mode(*id) == Some(Mode::Draining))
             {
-                if after.operator_requests().mode(id) == Some(Mode::Drained) {
+                if after.operator_requests().stored_mode(id) == Some(Mode::Drained) {
                     assert!(
                         !after.topics.has_replica_on(id),
                         "broker {id} is drained, and has replicas"
@@ -153,7 +153,10 @@ pub fn check_batch(before: &State, after: &State, is_election: bool, coverage: &
 /// Whether the administrator still has something to cancel.
 pub fn is_wanted(state: &State) -> bool {
     let requests = state.operator_requests();
-    requests.rebalance || BROKERS.map(NodeId).any(|id| requests.mode(id).is_some())
+    requests.rebalance
+        || BROKERS
+            .map(NodeId)
+            .any(|id| requests.stored_mode(id).is_some())
 }
 
 /// Checks the end of a run. The administrator has cancelled everything.

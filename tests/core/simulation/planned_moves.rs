@@ -174,8 +174,7 @@ impl Audit {
                 .iter()
                 .find(is_it)
                 .unwrap_or_else(|| panic!("made, but not planned: {begun} from {current:?}"));
-            let is_ready =
-                |id| state.brokers.is_active(id) && state.operator_requests().mode(id).is_none();
+            let is_ready = |id| state.brokers.is_active(id) && state.mode(id).is_none();
             assert!(
                 planned.new_brokers().all(is_ready),
                 "begun while its target is away: {begun}"

@@ -4,7 +4,7 @@ use std::fmt;
 
 use kraftd::{
     chaos::day::{Counts, Felt, TopicFelt},
-    status::text::columns,
+    status::table,
 };
 
 /// kraftd is worse if a figure exceeds Java's by a quarter, and by the margin below.
@@ -163,7 +163,7 @@ impl fmt::Display for Twins {
                 });
             table.push([format!("  {topic}"), write, stalled, read, lost, offline]);
         }
-        f.write_str(&columns(&table))?;
+        f.write_str(&table::format(&table, None))?;
         let [elections, fenced, _] = self.summary();
         writeln!(f, "  elections {elections}, fenced live brokers {fenced}")
     }

@@ -24,7 +24,7 @@ use kraftd::{
     },
     keys::own_keys::FENCE_DEAD_BROKERS,
     protocol::NodeId,
-    status::text::columns,
+    status::table,
     words::listed,
 };
 use testing::{class_archive, cluster::turn, kafka, limit::RunInTime, needs};
@@ -69,7 +69,7 @@ fn kraftd_is_never_worse_than_java() {
         failed.extend((!outcome.has_passed).then_some(name));
     }
     println!("Java / kraftd. A plus separates the hiccups from the rest of a day.");
-    print!("{}", columns(&table));
+    print!("{}", table::format(&table, None));
     assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
 }
 

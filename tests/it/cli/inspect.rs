@@ -62,7 +62,7 @@ pub fn create(cluster: &Cluster, name: &str, replicas: &[&[i32]], min_isr: &str)
     send(cluster, 7, &requests::create(vec![topic], false));
 }
 
-fn set_retention(cluster: &Cluster, topic: &str, value: &str) {
+pub fn set_retention(cluster: &Cluster, topic: &str, value: &str) {
     send(
         cluster,
         1,
@@ -90,7 +90,7 @@ pub fn remote(cluster: &Cluster, words: &str) -> Output {
 }
 
 /// Runs a command with the file of the first controller.
-fn local(cluster: &Cluster, words: &str) -> Output {
+pub fn local(cluster: &Cluster, words: &str) -> Output {
     let mut command = kraftd(&Vec::from_iter(words.split(' ')));
     command.arg("-c").arg(cluster.controllers[0].properties());
     command.output_in_time().expect("runs")

@@ -196,7 +196,7 @@ fn topics_get_other_replicas_and_an_offline_partition_stops_nothing() {
     says(
         &remote(&cluster, "status"),
         0,
-        "The drain of broker 102 has left replicas",
+        "Broker 102 is not empty after its drain",
     );
     says(
         &remote(&cluster, "broker drain 102 --execute"),

@@ -92,10 +92,13 @@ impl Watched {
     pub fn samples_of_leader(&self) -> BTreeMap<String, f64> {
         const ACTIVE: &str = "kafka_controller_kafkacontroller_activecontrollercount";
         const VERSION: &str = "kafka_server_metadataloader_currentmetadataversion";
+        const NO_BROKER: &str = "kraftd_verdict{code=\"\",level=\"warning\"}";
         let mut samples = BTreeMap::new();
         self.node.wait_until("leads", || {
             samples = self.samples();
-            samples[ACTIVE] == 1.0 && samples.contains_key(VERSION)
+            samples[ACTIVE] == 1.0
+                && samples.contains_key(VERSION)
+                && samples.contains_key(NO_BROKER)
         });
         samples
     }
@@ -287,7 +290,7 @@ fn every_alert_finds_its_metric_in_every_dialect() {
         for alert in alerts.split("- alert:").skip(1) {
             let mut words = alert.split([' ', '(', ')', '[']);
             assert!(
-                words.any(|it| samples.contains_key(it)),
+                words.any(|it| samples.keys().any(|name| family(name) == family(it))),
                 "{dialect}:{alert}"
             );
         }

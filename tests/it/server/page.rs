@@ -23,7 +23,7 @@ const PHONE_WIDTH: u32 = 320;
 #[ignore = "needs Chromium"]
 fn the_page_works_in_a_browser() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut settings = Settings::new(Kind::Kraftd, 3, 0);
+    let mut settings = Settings::new(Kind::Kraftd, 3, 0).with("broker.session.timeout.ms=3600000");
     settings.parent = folder.path().join(MARKUP);
     fs::create_dir(&settings.parent).expect("creates");
     let mut cluster = Cluster::format(&settings);
@@ -43,6 +43,9 @@ fn the_page_works_in_a_browser() {
     browser.set_screen(1200, 600, false);
     browser.open(&site);
 
+    browser.wait_for_text("#headline.warning", "No broker is registered");
+    cluster.fake_broker(101);
+    let _fetching = cluster.keep_fetching(&[101]);
     shows_a_healthy_quorum(&browser, leader + 1);
     works_with_a_keyboard(&browser);
     let [first, second] = [1, 2].map(|step| (leader + step) % 3);
@@ -52,10 +55,7 @@ fn the_page_works_in_a_browser() {
     cluster.controllers[second].kill();
     browser.set_screen(1200, 600, false);
     browser.set_colours("dark");
-    browser.wait_for_text(
-        "#headline",
-        "The quorum cannot commit changes.\nThere is no leader.",
-    );
+    browser.wait_for_text("#headline.critical", "No leader can be elected");
     screenshot(&browser, "no-leader");
     shows_markup_as_text(&browser);
 
@@ -110,7 +110,15 @@ fn the_page_shows_brokers_partitions_and_moves() {
         1,
         requests::heartbeat((102, epochs[1]), i64::MAX, true, false).into(),
     );
-    browser.wait_for_text("#headline.bad", "1 partition is offline.");
+    browser.wait_for_text("#headline.critical", "1 partition has no leader");
+    let shares = "return [...document.querySelectorAll('#brokers [data-title=Replicas], #brokers [data-title=Leaders]')]
+                  .map((it) => it.innerText).join()";
+    wait_for("the shares of the brokers", 2 * UPDATE, || {
+        let shown = browser.run(shares);
+        (shown == "7,7,9,0,6,1")
+            .then_some(())
+            .ok_or(shown.to_string())
+    });
     assert!(browser.text("#partitions").starts_with("scratch-0"));
     assert!(
         browser
@@ -124,13 +132,18 @@ fn the_page_shows_brokers_partitions_and_moves() {
     browser.set_screen(PHONE_WIDTH, 640, true);
     assert_no_sideways_scrolling(&browser);
     screenshot(&browser, "offline-phone");
+
+    // Now the broker could be drained.
+    send(5, requests::delete_by_name(&["scratch"]));
+    browser.wait_for_text("#findings", "kraftd broker drain 102");
+    assert_no_sideways_scrolling(&browser);
+    copies_a_command(&browser);
 }
 
 fn shows_a_healthy_quorum(browser: &Browser, leader: usize) {
-    browser.wait_for_text("#headline", "3 of 3");
-    let headline = browser.text("#headline");
-    let start = format!("The quorum is healthy.\nController {leader} is the leader");
-    assert!(headline.starts_with(&start), "{headline}");
+    let headline = "Healthy\n3 of 3 voters available, 2 needed.";
+    browser.wait_for_text("#headline.healthy", headline);
+    assert!(browser.text("#spare").ends_with("1 voter may still fail."));
     assert_eq!(browser.text("#findings"), "");
     let states = browser.run(
         "return [...document.querySelectorAll('#voters .state')].map(it => it.innerText).sort()",
@@ -176,14 +189,28 @@ fn works_with_a_keyboard(browser: &Browser) {
 }
 
 fn shows_a_node_that_is_down(browser: &Browser, id: usize) {
-    browser.wait_for_text("#headline", "2 of 3");
+    browser.wait_for_text("#headline.warning", "2 of 3");
+    assert!(browser.text("#spare").ends_with("No voter may fail."));
     browser.wait_for_text("#voters .bad", "connection refused");
-    let [what, remedy] =
-        ["first", "last"].map(|it| browser.text(&format!("#findings li p:{it}-child")));
+    let [what, remedy] = [".what", ".steps"].map(|it| browser.text(it));
     assert!(what.starts_with(&format!("Controller {id} ")), "{what}");
     assert!(remedy.to_lowercase().contains("start"), "{remedy}");
     screenshot(browser, "one-node-down");
     println!("ok: {what} {remedy}");
+}
+
+fn copies_a_command(browser: &Browser) {
+    browser.run(
+        "document.addEventListener('copy', () => window.copied = getSelection().toString());
+         document.querySelector('.copied button').focus()",
+    );
+    // An update must not take the focus away.
+    thread::sleep(UPDATE);
+    browser.press(ENTER);
+    assert_eq!(browser.text(":focus"), "Copied");
+    let command = browser.text(".copied code");
+    assert!(command.starts_with("kraftd "), "{command}");
+    assert_eq!(browser.run("return window.copied"), command);
 }
 
 fn fits_a_phone(browser: &Browser) {

@@ -128,3 +128,37 @@ fn status_finds_a_leader_that_the_file_does_not_list() {
         stopped.kraftd(&["status"]).1.contains("the leader is 1")
     });
 }
+
+#[test]
+fn a_voter_that_would_join_again_is_not_removed() {
+    let (dir, [first, second]) = (tempfile::tempdir().expect("a folder"), free_ports());
+    let [mut leader, mut joining] = [
+        (1, first, "--standalone"),
+        (2, second, "--no-initial-controllers"),
+    ]
+    .map(|(id, port, option)| {
+        let lines = format!(
+            "listeners=CONTROLLER://localhost:{port}\ncontroller.quorum.auto.join.enable=true\n"
+        );
+        Controller::format(dir.path(), id, first, &lines, option)
+    });
+    leader.start();
+    joining.start();
+    wait_until("two voters", || {
+        leader
+            .kraftd(&["status", "--wait"])
+            .1
+            .contains("2 of 2 voters")
+    });
+
+    let (is_removed, said) = leader.kraftd(&["voter", "remove", "2", "-c"]);
+    assert!(
+        !is_removed && said.contains("auto.join.enable=true"),
+        "{said}"
+    );
+    let (_, said) = leader.kraftd(&["voter", "remove", "102", "-c"]);
+    assert!(
+        said.ends_with("nothing was changed.\nThe ids of the voters are 1 and 2.\n"),
+        "{said}"
+    );
+}

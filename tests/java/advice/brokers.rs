@@ -116,6 +116,31 @@ pub fn a_broker_was_unregistered_before_its_drain() -> Stage {
     stage
 }
 
+pub fn the_cluster_has_shrunk() -> Stage {
+    let mut stage = Stage::brokers(3);
+    stage.fill("orders", "101:102:103,103:101:102");
+    stage.fill("clicks", "103:102");
+    stage.lose(103);
+    stage.knows(Code::BrokersDown, "will not return");
+    stage
+}
+
+/// Before Kafka 4.1, the metadata has no minimum.
+pub fn only_the_brokers_know_their_minimum() -> Stage {
+    let mut settings = Stage::settings(Quorum::Static, 1, 3).at_version("3.9-IV0");
+    settings
+        .broker_properties
+        .push("min.insync.replicas=2".to_owned());
+    let mut stage = Stage::running(&settings);
+    stage.fill("orders", "101:102:103");
+    stage.stop(&[103]);
+    stage.wait_for_verdict(1);
+    stage.stop(&[102]);
+    assert!(stage.try_client("produce orders 1 3").is_err());
+    stage.wait_for_verdict(2);
+    stage
+}
+
 fn unregister(stage: &Stage, id: i32) {
     let server = stage.address_of_broker(102).to_owned() + &stage.login_option();
     stage.run(

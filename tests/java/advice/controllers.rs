@@ -465,6 +465,8 @@ pub fn a_file_lists_a_removed_voter() -> Stage {
         &stage.quorum_line(1),
         &format!("controller.quorum.voters={}", voters.join(",")),
     );
+    stage.restart(&[1]);
+    stage.run(1, "kraftd status FILE --wait --timeout 2m");
     let remove = requests::remove_voter(&stage.cluster.cluster_id, 3, stage.node(3).directory_id());
     stage.cluster.ask_leader(0, &remove, |answer| {
         format!("{answer:?}").contains("error_code: NONE")

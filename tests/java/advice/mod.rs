@@ -19,6 +19,7 @@ mod secured;
 mod setup;
 mod shell;
 mod stage;
+mod views;
 
 use kraftd::status::Code;
 use testing::needs;
@@ -89,8 +90,10 @@ stories! {
     UnregisteredNode: brokers::a_new_broker_has_the_old_ids;
     BrokersDown:
         brokers::all_brokers_are_stopped,
-        brokers::the_last_broker_in_sync_is_lost
+        brokers::the_last_broker_in_sync_is_lost,
+        brokers::the_cluster_has_shrunk
         [brokers::a_broker_has_lost_its_disk,
+        brokers::only_the_brokers_know_their_minimum,
         brokers::a_broker_will_not_return,
         brokers::a_broker_was_unregistered_before_its_drain,
         brokers::an_empty_broker_will_not_return,
@@ -113,7 +116,7 @@ stories! {
         brokers::an_empty_broker_runs_under_java_while_the_other_is_stopped];
     LeaderStartedOver: brokers::a_volume_was_not_mounted;
     ReplicasOutOfSync: brokers::a_leader_advertises_the_wrong_address [brokers::a_throttle_was_left_behind];
-    MovesBlocked: moves::a_target_is_in_maintenance [moves::a_plan_is_given_up, moves::another_tool_reassigns];
+    MovesBlocked: moves::a_target_is_in_maintenance [moves::a_plan_is_given_up, moves::another_tool_reassigns, moves::another_tool_keeps_a_lost_replica];
     MovesStalled: [moves::the_throttle_is_too_low];
     DrainIncomplete: moves::a_drain_has_left_an_offline_replica;
     AllInMaintenance: moves::no_maintenance_was_ended;

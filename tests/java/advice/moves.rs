@@ -39,6 +39,22 @@ pub fn another_tool_reassigns() -> Stage {
     stage
 }
 
+/// The tool lowers a replication factor, and keeps the replica on a lost broker. That never ends.
+pub fn another_tool_keeps_a_lost_replica() -> Stage {
+    let mut stage = Stage::brokers(3);
+    stage.fill("orders", "101:103");
+    stage.fill("clicks", "103:101");
+    stage.stop(&[103]);
+    stage.lose(103);
+    stage.client("reassign clicks 103");
+    stage.run(1, "kraftd broker drain 103 --execute --no-wait -c FILE");
+    stage.knows(Code::BrokersDown, "will not return");
+    stage.at_step("Cancel these reassignments", |stage| {
+        stage.client("reassign clicks cancel")
+    });
+    stage
+}
+
 /// The partition grows after the plan was made.
 pub fn the_throttle_is_too_low() -> Stage {
     let mut stage = Stage::brokers(2);

@@ -28,6 +28,7 @@ pub struct Report {
 #[derive(Debug, Deserialize)]
 pub struct Finding {
     pub code: String,
+    level: String,
     pub what: String,
     pub remedy: String,
     pub steps: Vec<Step>,
@@ -47,6 +48,7 @@ impl Stage {
     /// Waits for findings with these codes, follows all advice, and checks the result.
     pub fn heal(mut self, codes: &[Code]) {
         self.wait_for_findings(codes);
+        self.agreed_verdict(&self.view);
         let (began, first_host) = (Instant::now(), self.view.0);
         let mut attempts = BTreeMap::new();
         while let Some(mut found) = self.open_findings(first_host) {
@@ -73,6 +75,7 @@ impl Stage {
             assert_eq!(self.try_client("consume orders 100"), Ok("100".to_owned()));
         }
         self.assert_whole();
+        self.agreed_verdict(&self.view);
     }
 
     pub fn wait_for_findings(&mut self, codes: &[Code]) {
@@ -140,7 +143,9 @@ impl Stage {
         if !self.is_seen_everywhere || self.running_among(self.controller_ids()).is_empty() {
             return Ok(());
         }
-        let codes = |all: &[Finding]| BTreeSet::from_iter(all.iter().map(|it| it.code.clone()));
+        let codes = |all: &[Finding]| {
+            BTreeSet::from_iter(all.iter().map(|it| (it.code.clone(), it.level.clone())))
+        };
         let other = self.findings(&self.view_by_address())?;
         (codes(found) == codes(&other))
             .then_some(())

@@ -23,6 +23,7 @@ use testing::{
 use super::{
     setup::{self, Setup},
     shell::Shell,
+    views,
 };
 use crate::oracle::Oracle;
 
@@ -157,6 +158,7 @@ impl Stage {
             Some(issuer) => setup::secured(settings, issuer),
             None => Cluster::unformatted(settings),
         };
+        views::serve_http(&mut cluster);
         let servers = match setup {
             Setup::BothRoles => setup::add_broker_role(&mut cluster),
             Setup::Plain | Setup::Secured => cluster.brokers.iter().map(Node::endpoint).collect(),

@@ -201,6 +201,7 @@ fn inspect(hosts: &mut ExampleHosts) {
     hosts.observe(FIRST, "Can a broker stop", 0);
     hosts.observe(FIRST, "Monitoring", 0);
     hosts.observe(FIRST, "Checks in scripts", 0);
+    hosts.observe(FIRST, "Checks in scripts", 0);
     hosts.perform(FIRST, "Take a backup");
     let leader = hosts.run(FIRST, "kraftd status --json | jq .leader.id");
     let change = "--alter --topic orders --add-config retention.ms=86400000";

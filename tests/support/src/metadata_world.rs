@@ -488,6 +488,7 @@ impl World {
 /// Compares the numbers that are updated with each record with a count of all partitions.
 pub fn check_counts(state: &State) {
     let (mut under_replicated, mut reassigning, mut under_min_isr) = (0, 0, [0; 4]);
+    let mut under_assumed = 0;
     for (name, _, partition) in state.topics.by_name() {
         let resource = ConfigResource::new(ResourceType::TOPIC, name);
         let own = state.configs.get(&resource, MIN_INSYNC_REPLICAS);
@@ -496,6 +497,7 @@ pub fn check_counts(state: &State) {
         let in_sync = partition.leader.map_or(0, |_| partition.isr.len());
         under_replicated += u64::from(in_sync < expected.max(1));
         reassigning += u64::from(partition.is_reassigning());
+        under_assumed += u64::from(own.is_none() && in_sync == 1 && expected >= 3);
         for (default, count) in (1..).zip(&mut under_min_isr) {
             *count += u64::from(in_sync < own.unwrap_or(default).min(expected.max(1)));
         }
@@ -509,6 +511,7 @@ pub fn check_counts(state: &State) {
         [1, 2, 3, 4].map(|default| counts.under_min_isr(default)),
         under_min_isr
     );
+    assert_eq!(counts.under_assumed_min_isr(), under_assumed);
 }
 
 /// Returns the settings that throttle replication.

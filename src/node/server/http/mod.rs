@@ -30,13 +30,10 @@ use tracing::{debug, info, warn};
 
 use self::{
     health::{Checkup, Failure},
-    page::ReportCache,
+    page::Page,
 };
 use super::{listener, metrics};
-use crate::{
-    config::{HTTP_LISTENER, Monitoring},
-    status::Reporter,
-};
+use crate::config::{HTTP_LISTENER, Monitoring};
 
 /// Further connections are closed at once.
 const MAX_CONNECTIONS: usize = 32;
@@ -48,9 +45,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_REQUEST_BYTES: usize = 8 << 10;
 /// How long to wait after an error before accepting again.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-
-/// How long the page waits for the measurements of the controller thread.
-const MEASURE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What the page may load: its own style, script and icon, and data from this node.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; \
@@ -98,17 +92,13 @@ pub fn bind(monitoring: &Monitoring) -> Result<Vec<(StdTcpListener, Offer)>, Bin
 /// The state that all connections share.
 struct Site {
     source: metrics::Source,
-    reports: ReportCache,
+    page: Page,
 }
 
-/// Starts to serve connections. `reporter` makes the report that the page shows.
-pub async fn serve(
-    listeners: Vec<(StdTcpListener, Offer)>,
-    source: metrics::Source,
-    reporter: Reporter,
-) {
-    let reports = ReportCache::new(reporter);
-    let site = Arc::new(Site { source, reports });
+/// Starts to serve connections.
+pub async fn serve(listeners: Vec<(StdTcpListener, Offer)>, source: metrics::Source) {
+    let page = Page::default();
+    let site = Arc::new(Site { source, page });
     let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     for (listener, offer) in listeners {
         let site = site.clone();
@@ -208,16 +198,13 @@ async fn answer(request: &Request<Incoming>, offer: Offer, site: &Site) -> Respo
             page.headers_mut().insert(CONTENT_SECURITY_POLICY, policy);
             page
         }
-        "/status.json" => {
-            let measured = source.measure(MEASURE_TIMEOUT).await;
-            match site.reports.json(measured.as_ref()).await {
-                Ok(json) => response(StatusCode::OK, "application/json", json),
-                Err(error) => {
-                    let text = format!("cannot create the status report: {error}\n");
-                    response(StatusCode::SERVICE_UNAVAILABLE, TEXT, text)
-                }
+        "/status.json" => match site.page.json(source).await {
+            Ok(json) => response(StatusCode::OK, "application/json", json),
+            Err(error) => {
+                let text = format!("cannot create the status report: {error}\n");
+                response(StatusCode::SERVICE_UNAVAILABLE, TEXT, text)
             }
-        }
+        },
         _ => {
             const PATHS: &str =
                 "Not found. The paths are /, /status.json, /metrics, /healthz and /readyz.\n";

@@ -2,57 +2,58 @@
 //! what this node has measured.
 
 use std::{
-    sync::Arc,
+    collections::BTreeMap,
     time::{Duration, Instant},
 };
 
 use kraftd_base::meters::Point;
-use kraftd_controller::Measurements;
+use kraftd_metadata::overview::Share;
+use kraftd_protocol::NodeId;
 use serde_json::{Value, json};
 use tokio::{
-    sync::Mutex,
+    sync::{Mutex, oneshot},
     task::{JoinError, spawn_blocking},
+    time::timeout,
 };
 
-use crate::status::{Report, Reporter};
+use crate::{
+    server::{input::Input, metrics::Source, reports::MAX_AGE},
+    status::text::{assumed_minimum, features},
+};
 
 pub(crate) const HTML: &str = include_str!("page.html");
 
-/// How long a report is cached. The other controllers get one query in this time, however many pages are open.
-const MAX_AGE: Duration = Duration::from_secs(1);
-/// How long to wait for the voters. The page refreshes every two seconds.
-const TIMEOUT: Duration = Duration::from_millis(300);
-/// While voters or their names are slow, the timeout doubles up to this. The page gives up after eight seconds.
-const MAX_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long the page waits for the controller thread.
+const CONTROLLER_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(crate) struct ReportCache {
-    reporter: Arc<Reporter>,
-    last: Arc<Mutex<Option<Cached>>>,
+type Shares = BTreeMap<NodeId, Share>;
+
+#[derive(Default)]
+pub(super) struct Page {
+    /// The shares of the brokers, and when they were counted.
+    shares: Mutex<Option<(Instant, Shares)>>,
 }
 
-struct Cached {
-    created: Instant,
-    report: Arc<Report>,
-    next_timeout: Duration,
-}
-
-impl ReportCache {
-    pub(super) fn new(reporter: Reporter) -> ReportCache {
-        ReportCache {
-            reporter: Arc::new(reporter),
-            last: Arc::default(),
-        }
-    }
-
+impl Page {
     /// Returns the data of the page as JSON.
-    pub(super) async fn json(&self, measured: Option<&Measurements>) -> Result<String, JoinError> {
-        let report = self.report().await?;
+    pub(super) async fn json(&self, source: &Source) -> Result<String, JoinError> {
+        let (report, measured, shares) = tokio::join!(
+            source.reports.current(),
+            source.measure(CONTROLLER_TIMEOUT),
+            self.shares(source)
+        );
+        let (report, measured) = (report?, measured.as_ref());
+
         let commits = measured.map(|measured| &measured.recent_commits);
         let commits: Vec<Value> = commits.into_iter().flatten().map(point).collect();
         let leaders = measured.map(|measured| measured.last_leaders.as_slice());
         let fencings = measured.map(|measured| measured.last_fencings.as_slice());
+        let overview = report.metadata.as_ref().map(|it| &it.overview);
         let data = json!({
             "report": &*report,
+            "assumption": overview.and_then(|it| assumed_minimum(it.default_min_isr, &it.counts)),
+            "features": overview.and_then(|it| features(&it.features)),
+            "shares": shares,
             "leaders": leaders.unwrap_or_default(),
             "commits": commits,
             "fencings": fencings.unwrap_or_default(),
@@ -60,40 +61,20 @@ impl ReportCache {
         Ok(data.to_string())
     }
 
-    /// Returns the cached report, or creates one if it is stale. Other callers wait for it.
-    async fn report(&self) -> Result<Arc<Report>, JoinError> {
-        let mut last = self.last.clone().lock_owned().await;
-        if let Some(cached) = &*last
-            && cached.created.elapsed() < MAX_AGE
+    /// Counts on another thread, because that examines all partitions. Returns `None` if the controller is busy.
+    async fn shares(&self, source: &Source) -> Option<Shares> {
+        let mut last = self.shares.lock().await;
+        if last
+            .as_ref()
+            .is_none_or(|(counted, _)| counted.elapsed() >= MAX_AGE)
         {
-            return Ok(cached.report.clone());
+            let (reply, answer) = oneshot::channel();
+            source.inbox.push(Input::Metadata(reply));
+            let state = timeout(CONTROLLER_TIMEOUT, answer).await.ok()?.ok()?;
+            let shares = spawn_blocking(move || state.shares()).await.ok()?;
+            *last = Some((Instant::now(), shares));
         }
-        let reporter = self.reporter.clone();
-        // The task holds the lock until it ends. If a disk is stalled, that may be long after the caller has timed out.
-        let task = spawn_blocking(move || {
-            let (began, timeout) = (
-                Instant::now(),
-                last.as_ref().map_or(TIMEOUT, |it| it.next_timeout),
-            );
-            let report = Arc::new(reporter.report(timeout));
-            let hears_leader = report
-                .node
-                .as_ref()
-                .is_some_and(|it| it.quorum.hears_leader);
-            let next_timeout = match (report.needs_more_time() || hears_leader)
-                && !report.has_leader_and_majority()
-            {
-                true => MAX_TIMEOUT.min(2 * timeout),
-                false => (2 * began.elapsed()).clamp(TIMEOUT, timeout),
-            };
-            *last = Some(Cached {
-                next_timeout,
-                created: Instant::now(),
-                report: report.clone(),
-            });
-            report
-        });
-        task.await
+        last.as_ref().map(|(_, shares)| shares.clone())
     }
 }
 

@@ -2,7 +2,8 @@
 //! under the names of a common exporter ([`dialects`]), and as [`mbeans`], which feed the JMX port and the
 //! [`user_rules`]. A metric that kraftd cannot fill truthfully is left out.
 //!
-//! Nothing is collected for a scrape: the controller keeps its numbers up to date, and copies them when it is asked.
+//! The controller keeps its numbers up to date, and copies them when it is asked. Only the verdict needs more: a scrape
+//! asks the other voters for it.
 
 mod authentications;
 mod dialects;
@@ -30,7 +31,10 @@ pub use traffic::{Traffic, TrafficNumbers};
 pub(super) use user_rules::UserRules;
 
 use self::{kafka::Metric, rates::Rates, syncs::Syncs, text::Text};
-use super::{inbox::Inbox, input::Input, load::LoadNumbers, security::Tls, status::DiskWait};
+use super::{
+    inbox::Inbox, input::Input, load::LoadNumbers, reports::Reports, security::Tls,
+    status::DiskWait,
+};
 use crate::{
     beans::{Bean, series::Series},
     config::Dialect,
@@ -59,6 +63,7 @@ pub struct Source {
     pub(super) tls: Vec<(String, Arc<Tls>)>,
     pub(super) rules: Option<UserRules>,
     pub(super) rates: Arc<Mutex<Rates>>,
+    pub(super) reports: Arc<Reports>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -106,6 +111,8 @@ impl Source {
     }
 
     async fn scrape(&self, scope: Scope) -> String {
+        // The verdict comes first, so that the numbers are as new as possible.
+        let verdict = self.reports.verdict().await;
         let numbers = self.numbers().await;
         let mut metrics = kafka::metrics(self, &numbers);
         metrics.retain(|it| scope == Scope::Node || it.is_of_quorum());
@@ -115,6 +122,7 @@ impl Source {
             None => Series::default(),
         });
         dialects::add(&mut text, self.dialect, &metrics);
+        own::add_verdict(&mut text, &verdict);
         own::add(&mut text, self, &numbers);
         if scope == Scope::Node {
             own::add_process(&mut text, self.started_ms);

@@ -10,6 +10,7 @@ use super::{
     process::ProcessNumbers,
     text::{Text, Value},
 };
+use crate::status::{Code, Verdict};
 
 pub(super) fn add(text: &mut Text, source: &Source, numbers: &Numbers) {
     if let Some(measured) = &numbers.measured {
@@ -20,6 +21,15 @@ pub(super) fn add(text: &mut Text, source: &Source, numbers: &Numbers) {
     }
     add_node(text, numbers);
     add_certificates(text, source);
+}
+
+pub(super) fn add_verdict(text: &mut Text, verdict: &Verdict) {
+    text.gauge(
+        "kraftd_verdict",
+        "The verdict of kraftd status: 0 healthy, 1 warning, 2 critical, 3 unknown. The code names the finding that decides it.",
+        &[("code", verdict.code.map_or("", Code::name)), ("level", verdict.level.name())],
+        verdict.level.exit_code().into(),
+    );
 }
 
 /// Adds the partitions in trouble. With Java, only running brokers count them, and only those that they lead.
@@ -35,6 +45,11 @@ fn add_partitions(text: &mut Text, measured: &Measurements) {
             "kraftd_partitions_under_min_isr",
             "Partitions that have fewer replicas in sync than min.insync.replicas, or no leader.",
             totals.under_min_isr,
+        ),
+        (
+            "kraftd_partitions_under_assumed_min_isr",
+            "Those of kraftd_partitions_under_min_isr that count only because min.insync.replicas is assumed.",
+            totals.under_assumed_min_isr,
         ),
         (
             "kraftd_partitions_reassigning",
@@ -54,18 +69,13 @@ fn add_fencings(text: &mut Text, measured: &Measurements) {
         FencingCause::Shutdown => "shutdown",
         FencingCause::Requested => "requested",
     };
-    let counts = measured
-        .fencings
-        .iter()
-        .map(|(cause, count)| (label(*cause), *count));
-    // This cause does not occur. Its series stays for the dashboards that use it.
-    for (cause, count) in counts.chain([("dead_but_last_in_sync", 0)]) {
+    for (cause, count) in &measured.fencings {
         let help = "Brokers that this controller has fenced, by cause.";
         text.counter(
             "kraftd_broker_fencings_total",
             help,
-            &[("cause", cause)],
-            count as f64,
+            &[("cause", label(*cause))],
+            *count as f64,
         );
     }
     for (id, detection) in &measured.crash_detections {

@@ -12,6 +12,7 @@ use super::{
     offline::{Offline, bring_back, is_active, is_truncated, lost_for_good},
     plural,
 };
+use crate::status::Level;
 
 /// Returns the step that gives brokers empty disks in place of lost ones.
 pub(super) fn empty_disk(ids: &[NodeId]) -> Step {
@@ -41,7 +42,7 @@ pub(super) fn missing(offline: &Offline, commands: &Commands) -> Option<Finding>
         ),
     };
     let mut finding = Finding::new(Code::BrokerDiskMissing, what);
-    finding.add_effects(offline.reasons());
+    finding.add_outages(offline.reasons());
     finding.add_effects(failed.iter().map(|FailedDisk { broker, partitions }| {
         format!("Broker {broker} runs without its replicas of {partitions}.")
     }));
@@ -124,6 +125,7 @@ pub(super) fn emptied(offline: &Offline, commands: &Commands) -> Option<Finding>
     };
     (!ids.is_empty()).then(|| {
         Finding::new(Code::BrokerDiskMissing, what)
+            .at(Level::Critical)
             .when(
                 "If you can mount or repair the old disk",
                 [bring_back(&ids)],

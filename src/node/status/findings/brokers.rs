@@ -2,12 +2,11 @@
 
 use std::{collections::BTreeSet, mem};
 
-use kraftd_base::words::{brokers, counted, escaped, joined, listed};
+use kraftd_base::words::{brokers, counted, escaped, listed};
 use kraftd_metadata::{
     brokers::registration::UNPREPARED,
     health::Health,
-    moves::progress::Hindrance,
-    overview::{BrokerView, Condition, PartitionView, Totals},
+    overview::{BrokerState, BrokerView, Condition, PartitionView, Totals},
     partitions::offline::{MAX_PARTITIONS, MAX_REASONS, OfflinePartitions},
 };
 use kraftd_protocol::NodeId;
@@ -18,7 +17,9 @@ use super::{
     distinct, moves,
     offline::{Offline, holders, is_active, is_registered, is_truncated, lost_for_good},
     plural,
+    retirement::{self, is_reassigned_to},
 };
+use crate::status::Level;
 
 /// Adds the findings that the metadata shows. The `refused` brokers have theirs already.
 pub(super) fn add_findings(
@@ -33,10 +34,13 @@ pub(super) fn add_findings(
         health,
     };
     // It does not help to start a refused broker, and it must not be drained.
-    let of_refused = take(&|it| holders(it, health).iter().any(|id| refused.contains(id)));
     let refusals = [Code::BrokerRefused, Code::NewerLog, Code::OtherHistory];
-    if let Some(refusal) = found.iter_mut().find(|it| refusals.contains(&it.code)) {
-        refusal.add_effects(of_refused.reasons());
+    let refusal = found.iter_mut().find(|it| refusals.contains(&it.code));
+    let refused = if refusal.is_some() { refused } else { &[] };
+    if let Some(refusal) = refusal {
+        let of_refused = take(&|it| holders(it, health).iter().any(|id| refused.contains(id)));
+        refusal.add_outages(of_refused.reasons());
+        refusal.raise(level_of_brokers(health));
     }
     let emptied = take(&|it| it.holders.awaited.iter().any(|id| is_active(*id, health)));
     let waiting = take(&|it| holders(it, health).iter().any(|id| !is_active(*id, health)));
@@ -46,7 +50,7 @@ pub(super) fn add_findings(
     let first = found.len();
     found.extend(broker_disks::emptied(&emptied, commands));
     // The first cause that keeps a replica out of sync gets these lines.
-    let mut shortages = shortages(&health.overview.counts);
+    let mut shortages = Shortages::of(&health.overview.counts);
     let mut down = BTreeSet::from_iter(waiting.stopped_holders());
     down.extend(&health.fenced_brokers);
     let replicas = health
@@ -60,16 +64,17 @@ pub(super) fn add_findings(
     if !down.is_empty() {
         let mut finding = brokers_down(&down, &waiting, commands);
         if lacking(health).any(|id| down.contains(&id)) {
-            finding.add_effects(mem::take(&mut shortages));
+            shortages.move_to(&mut finding);
         }
-        finding.add_effects(moves::waiting_for(&down, health).or_else(|| {
+        finding.add_effects(moves::waiting_for(&down, health));
+        finding.add_effects(
             is_reassigned_to(&down, health)
-                .then(|| format!("A reassignment waits for {}.", plural(&down, "it", "them")))
-        }));
+                .then(|| format!("A reassignment waits for {}.", plural(&down, "it", "them"))),
+        );
         found.push(finding);
     }
     if let Some(mut finding) = broker_disks::missing(&on_missing_disks, commands) {
-        finding.add_effects(mem::take(&mut shortages));
+        shortages.move_to(&mut finding);
         found.push(finding);
     }
     found.extend(no_complete_replica(&incomplete, commands));
@@ -80,7 +85,7 @@ pub(super) fn add_findings(
                 .chain(moves::offline(health)),
         );
     }
-    found.extend(out_of_sync(&shortages, health, commands));
+    found.extend(out_of_sync(shortages, health, commands));
     found.extend(moves::findings(health, commands));
     let replaced = health.replaced_leaders.iter();
     found.extend(replaced.map(|it| broker_disks::started_over(it, commands)));
@@ -138,11 +143,9 @@ fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Find
     let gone = gone
         .iter()
         .map(|id| format!("Broker {id} is not registered."));
-    let mut finding = Finding::new(
-        Code::BrokersDown,
-        Vec::from_iter(fenced.into_iter().chain(gone)).join("\n"),
-    );
-    finding.add_effects(waiting.reasons());
+    let what = Vec::from_iter(fenced.into_iter().chain(gone)).join("\n");
+    let mut finding = Finding::new(Code::BrokersDown, what).at(level_of_brokers(waiting.health));
+    finding.add_outages(waiting.reasons());
     // Where unclean elections are allowed, the first replica to start leads.
     let awaited = waiting.awaited();
     let order = match awaited.is_empty() || awaited == down {
@@ -166,16 +169,9 @@ fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Find
         [Step::new(check).on(down)],
     );
     if waiting.groups.is_empty() {
-        let (its, it) = (
-            plural(down, "its disk is", "their disks are"),
-            plural(down, "it", "they"),
-        );
-        return finding
-            .when(&format!("If {its} lost"), [empty_disk(down)])
-            .when(
-                &format!("If {it} will not return"),
-                retire(down, waiting.health, commands),
-            );
+        let its = plural(down, "its disk is", "their disks are");
+        let finding = finding.when(&format!("If {its} lost"), [empty_disk(down)]);
+        return retirement::add_ways(finding, down, waiting.health, commands);
     }
     let lost = waiting.stopped_holders();
     waiting.add_rescues(finding).when(
@@ -184,56 +180,13 @@ fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Find
     )
 }
 
-/// Whether another tool has begun a reassignment to one of these brokers.
-fn is_reassigned_to(ids: &[NodeId], health: &Health) -> bool {
-    let overview = &health.overview;
-    let is_of_other_tool = |it: &Hindrance| matches!(it, Hindrance::OtherReassignments { .. });
-    let mut targets = overview
-        .troubled_partitions
-        .iter()
-        .flat_map(|it| &it.adding_replicas);
-    overview
-        .moves
-        .as_ref()
-        .is_none_or(|it| it.hindrances().any(is_of_other_tool))
-        && targets.any(|id| ids.contains(id))
-}
-
-/// Returns the steps that remove brokers, unless too few would remain.
-fn retire(ids: &[NodeId], health: &Health, commands: &Commands) -> Vec<Step> {
-    let overview = &health.overview;
-    let remaining = overview
-        .brokers
-        .iter()
-        .filter(|it| !ids.contains(&it.id))
-        .count();
-    let has_room = |it: &PartitionView| {
-        it.replicas.len().saturating_sub(it.adding_replicas.len()) <= remaining
-    };
-    // A replica on a fenced broker is out of sync.
-    let may_have_replicas = overview.counts.under_replicated > 0 || overview.moves.is_some();
-    if may_have_replicas
-        && (commands.has_java_leader || !overview.troubled_partitions.iter().all(has_room))
-    {
-        return Vec::new();
+/// Clients cannot even connect if no broker is active.
+fn level_of_brokers(health: &Health) -> Level {
+    let brokers = &health.overview.brokers;
+    match !brokers.is_empty() && brokers.iter().all(|it| it.state != BrokerState::Active) {
+        true => Level::Critical,
+        false => Level::Warning,
     }
-    let cancel = is_reassigned_to(ids, health).then(|| {
-        Step::new("Cancel these reassignments with the tool that has begun them.").run(
-            commands.kraftd(&format!(
-                "partition list --reassigning --broker {}",
-                joined(ids)
-            )),
-        )
-    });
-    let drain = may_have_replicas.then(|| {
-        Step::new("Move the replicas to other brokers. Continue only if that succeeds.")
-            .run(commands.moves(&format!("broker drain {}", joined(ids))))
-    });
-    let registered = Vec::from_iter(ids.iter().copied().filter(|id| is_registered(*id, health)));
-    [cancel, drain, commands.unregister(&registered)]
-        .into_iter()
-        .flatten()
-        .collect()
 }
 
 /// Reports partitions of which the metadata does not say which broker had all messages.
@@ -242,7 +195,9 @@ fn no_complete_replica(offline: &Offline, commands: &Commands) -> Option<Finding
     (!what.is_empty()).then(|| {
         let start = "Start every broker that has had a replica of these partitions, also one that \
                      you have unregistered.";
-        let finding = Finding::new(Code::BrokersDown, what.join("\n")).first([Step::new(start)]);
+        let finding = Finding::new(Code::BrokersDown, what.join("\n"))
+            .at(Level::Critical)
+            .first([Step::new(start)]);
         offline.add_rescues(finding).when(
             "Only if no other copy can return",
             offline.elections(commands),
@@ -251,7 +206,7 @@ fn no_complete_replica(offline: &Offline, commands: &Commands) -> Option<Finding
 }
 
 /// Reports replicas that are out of sync, although nothing else is wrong with their brokers.
-fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Option<Finding> {
+fn out_of_sync(shortages: Shortages, health: &Health, commands: &Commands) -> Option<Finding> {
     let leaders = BTreeSet::from_iter(short_partitions(health).filter_map(|it| it.leader));
     let leaders = health
         .overview
@@ -274,8 +229,9 @@ fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Op
     let mut checks = vec![Step::new(reach)];
     checks.extend(is_secured.then(|| Step::new(login).on(&behind)));
     checks.push(Step::new(look).run(commands.kraftd("partition list --under-replicated")));
-    (!shortages.is_empty()).then(|| {
-        Finding::new(Code::ReplicasOutOfSync, shortages.join("\n"))
+    (!shortages.sentences.is_empty()).then(|| {
+        Finding::new(Code::ReplicasOutOfSync, shortages.sentences.join("\n"))
+            .critical_if(shortages.stops_producers)
             .first([Step::new(
                 "Wait until the replicas have caught up. That takes a while after the start of a \
                  broker.",
@@ -284,24 +240,48 @@ fn out_of_sync(shortages: &[String], health: &Health, commands: &Commands) -> Op
     })
 }
 
-/// Returns sentences about the partitions that have a leader, but lack replicas.
-fn shortages(totals: &Totals) -> Vec<String> {
-    let kinds = [
-        (
-            totals.under_min_isr - totals.offline,
-            "below min.insync.replicas, so producers with acks=all cannot write",
-        ),
-        (
-            totals.under_replicated - totals.under_min_isr,
-            "under-replicated",
-        ),
-    ];
-    let present = kinds.into_iter().filter(|(count, _)| *count > 0);
-    let sentence = |(count, state)| {
-        let verb = if count == 1 { "is" } else { "are" };
-        format!("{} {verb} {state}.", counted(count, "partition"))
-    };
-    present.map(sentence).collect()
+/// The partitions that have a leader, but lack replicas.
+#[derive(Default)]
+struct Shortages {
+    sentences: Vec<String>,
+    stops_producers: bool,
+}
+
+impl Shortages {
+    fn of(totals: &Totals) -> Shortages {
+        let kinds = [
+            (
+                totals.under_min_isr - totals.under_assumed_min_isr - totals.offline,
+                "below min.insync.replicas, so producers with acks=all cannot write",
+            ),
+            (
+                totals.under_assumed_min_isr,
+                "below the assumed min.insync.replicas, so producers with acks=all probably cannot write",
+            ),
+            (
+                totals.under_replicated - totals.under_min_isr,
+                "under-replicated",
+            ),
+        ];
+        let present = kinds.into_iter().filter(|(count, _)| *count > 0);
+        let sentence = |(count, state)| {
+            let verb = if count == 1 { "is" } else { "are" };
+            format!("{} {verb} {state}.", counted(count, "partition"))
+        };
+        Shortages {
+            sentences: present.map(sentence).collect(),
+            stops_producers: totals.under_min_isr > totals.offline,
+        }
+    }
+
+    /// Makes them the effects of a finding, and leaves none for later ones.
+    fn move_to(&mut self, finding: &mut Finding) {
+        let taken = mem::take(self);
+        if taken.stops_producers {
+            finding.raise(Level::Critical);
+        }
+        finding.add_effects(taken.sentences);
+    }
 }
 
 /// Returns the worst partitions that lack replicas.

@@ -5,6 +5,7 @@ use kraftd_metadata::{health::Health, topics::refused_topics::INTERNAL_TOPICS};
 use kraftd_protocol::node_remarks::{RefusedTopic, UnreachableListener};
 
 use super::{Code, Commands, Finding, Step, distinct, plural};
+use crate::status::Level;
 
 pub(super) fn unreachable(listeners: &[UnreachableListener]) -> Option<Finding> {
     let sentences = listeners.iter().map(|it| {
@@ -47,8 +48,11 @@ pub(super) fn shared_addresses(health: &Health) -> Option<Finding> {
          broker whose file you have changed.",
         brokers(&ids)
     );
-    (!ids.is_empty())
-        .then(|| Finding::new(Code::SharedAddress, what).first([Step::new(action).on(&ids)]))
+    (!ids.is_empty()).then(|| {
+        Finding::new(Code::SharedAddress, what)
+            .at(Level::Critical)
+            .first([Step::new(action).on(&ids)])
+    })
 }
 
 pub(super) fn refused_topic(topic: &RefusedTopic, commands: &Commands) -> Finding {
@@ -104,6 +108,7 @@ pub(super) fn refused_topic(topic: &RefusedTopic, commands: &Commands) -> Findin
         "Add brokers until there are {factor}. If one has not registered, its log says why."
     ));
     Finding::new(Code::TopicRefused, what)
+        .critical_if(topic.internal_name.is_some())
         .when("If such a broker should take replicas again", end_drain)
         .when("If the cluster should have more brokers", [add])
         .when("If it has all its brokers", lower)

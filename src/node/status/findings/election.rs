@@ -18,8 +18,14 @@ const MAX_REJECTION_AGE_MS: i64 = 10_000;
 
 /// Returns sentences that say whether the quorum commits, and whether it would survive another failure.
 pub(super) fn effects(report: &Report) -> Vec<String> {
-    if report.is_leader_unknown() || report.only_witness().is_some() {
+    if report.may_leader_refuse() || report.only_witness().is_some() {
         return Vec::new();
+    }
+    if let Some(id) = report.hidden_leader() {
+        return vec![format!(
+            "Other voters still follow controller {id}. If they keep doing so, the quorum works, and only this host \
+             cannot reach its leader."
+        )];
     }
     let (usable, all) = (report.usable, report.voters.len());
     let quorum = match &report.leader {
@@ -103,10 +109,11 @@ fn ask_followers(report: &Report, commands: &Commands, reason: &str) -> Option<S
 
 /// Reports a quorum that does not commit, although all its voters respond.
 pub(super) fn no_leader(report: &Report, commands: &Commands) -> Option<Finding> {
-    if report.is_committing() || report.is_local_only {
+    if report.is_committing() {
         return None;
     }
     let what = match (&report.leader, silent_leader(report)) {
+        _ if report.is_local_only => "This node has no leader that responds to it.".to_owned(),
         (Some(leader), _) => format!(
             "Node {} was elected leader, but a majority has not fetched from it yet.",
             leader.id
@@ -182,10 +189,15 @@ pub(super) fn no_voters(report: &Report) -> Option<Finding> {
         edit(correct, report),
     );
     let Some(node) = &report.node else {
-        let what = format!(
+        let mut what = format!(
             "None of the bootstrap servers in {} names a voter.",
             report.file
         );
+        for server in &report.bootstrap_servers {
+            if let Some(error) = &server.error {
+                what += &format!("\n{} is unavailable: {}.", server.address, error.kind);
+            }
+        }
         // A blank node with both roles starts its controller only when the quorum has a leader.
         let blank = report
             .node_id

@@ -6,6 +6,7 @@ use kraftd_protocol::NodeId;
 use serde::Serialize;
 
 use super::Code;
+use crate::status::Level;
 
 /// The page that explains each code, and has the procedures.
 const PAGE: &str = "docs/TROUBLESHOOTING.md";
@@ -16,6 +17,7 @@ pub(crate) const VERBATIM: &str = "        ";
 #[derive(Serialize)]
 pub struct Finding {
     pub code: Code,
+    pub level: Level,
     /// The cause, and then each of its effects on a line.
     pub what: String,
     /// The steps as text.
@@ -44,9 +46,11 @@ pub struct Step {
 }
 
 impl Finding {
+    /// Returns a warning without steps.
     pub(super) fn new(code: Code, what: impl Into<String>) -> Finding {
         Finding {
             code,
+            level: Level::Warning,
             what: what.into(),
             remedy: String::new(),
             steps: Vec::new(),
@@ -55,7 +59,30 @@ impl Finding {
     }
 
     pub(super) fn split_if(self, is_split: bool) -> Finding {
-        Finding { is_split, ..self }
+        Finding { is_split, ..self }.critical_if(is_split)
+    }
+
+    pub(super) fn critical_if(mut self, is_critical: bool) -> Finding {
+        if is_critical {
+            self.raise(Level::Critical);
+        }
+        self
+    }
+
+    pub(super) fn at(self, level: Level) -> Finding {
+        Finding { level, ..self }
+    }
+
+    pub(super) fn raise(&mut self, level: Level) {
+        self.level = self.level.max(level);
+    }
+
+    /// Adds the reasons why partitions have no leader.
+    pub(super) fn add_outages(&mut self, reasons: Vec<String>) {
+        if !reasons.is_empty() {
+            self.raise(Level::Critical);
+        }
+        self.add_effects(reasons);
     }
 
     pub(super) fn add_effects(&mut self, effects: impl IntoIterator<Item = String>) {
@@ -66,6 +93,7 @@ impl Finding {
 
     /// Replaces the steps, because they rest on metadata that may be stale, and need an active controller.
     pub(super) fn postpone(&mut self) {
+        self.level = self.level.min(Level::Unknown);
         self.steps = vec![Step::new(
             "Wait until the quorum has a leader, and ask again. Until then, this finding may be out of date.",
         )];

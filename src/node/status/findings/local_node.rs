@@ -8,7 +8,7 @@ use rustix::process::Pid;
 use super::{Code, Finding, Step, commands::at_address};
 use crate::{
     procfs::has_exited,
-    status::{NodeError, Report, SOCKET_NAME, text::span},
+    status::{Level, NodeError, Report, SOCKET_NAME, text::span},
 };
 
 pub(super) fn slow_disk(report: &Report) -> Option<Finding> {
@@ -46,7 +46,9 @@ pub(super) fn other_node(report: &Report) -> Option<Finding> {
              {dir}."
         );
         let action = "Correct node.id or log.dirs in this file. Delete nothing in that directory.";
-        Finding::new(Code::NotChecked, what).first([Step::new(action)])
+        Finding::new(Code::NotChecked, what)
+            .at(Level::Unknown)
+            .first([Step::new(action)])
     })
 }
 

@@ -1,7 +1,7 @@
 //! Finds the causes of the problems in a report, and says what to do about each.
 //!
-//! A cause is one [`Finding`], however many nodes and partitions suffer from it. The findings come in the order in
-//! which to work on them. Those that only need time come later, and notices last.
+//! A cause is one [`Finding`], however many nodes and partitions suffer from it. The worst findings come first, and
+//! those of one level in the order in which to work on them. Those that only need time come later, and notices last.
 
 mod broker_disks;
 mod brokers;
@@ -15,6 +15,7 @@ mod histories;
 mod local_node;
 mod moves;
 mod offline;
+mod retirement;
 mod security;
 mod unavailable;
 mod unchecked;
@@ -25,7 +26,7 @@ pub use files::lines_for_adopted_voters;
 pub(super) use finding::VERBATIM;
 pub use finding::{Finding, Step};
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use kraftd_base::words::listed;
 use kraftd_metadata::health::Health;
@@ -33,11 +34,12 @@ use kraftd_protocol::NodeId;
 pub(super) use unchecked::nothing_checked;
 
 use self::commands::Commands;
-use super::Report;
+use super::{Level, Report};
 
 pub(super) fn findings(report: &Report) -> Vec<Finding> {
     // Most other findings would only be its effects.
-    if let Some(cause) = files::old_ids(report).or_else(|| local_node::other_node(report)) {
+    let old_ids = files::old_ids(report).map(|it| it.at(level_of_quorum(report)));
+    if let Some(cause) = old_ids.or_else(|| local_node::other_node(report)) {
         return vec![cause];
     }
     let commands = &Commands::of(report);
@@ -55,21 +57,42 @@ pub(super) fn findings(report: &Report) -> Vec<Finding> {
         found.extend(files::outdated(report).or_else(|| files::outdated_servers(report)));
         found.extend(voters::never_added(report, commands));
     }
+    sorted(found)
+}
+
+fn sorted(mut found: Vec<Finding>) -> Vec<Finding> {
     let waits = [
         Code::VoterCopying,
         Code::VoterBehind,
         Code::ReplicasOutOfSync,
     ];
     let notices = [Code::LeaderStartedOver, Code::LocalNodeSilent];
-    found.sort_by_key(|it| (notices.contains(&it.code), waits.contains(&it.code)));
+    found.sort_by_key(|it| {
+        (
+            Reverse(it.level),
+            notices.contains(&it.code),
+            waits.contains(&it.code),
+        )
+    });
     found
+}
+
+/// Returns the level of the findings that say why voters are missing.
+fn level_of_quorum(report: &Report) -> Level {
+    if report.is_leader_unknown() {
+        Level::Unknown
+    } else if report.is_committing() {
+        Level::Warning
+    } else {
+        Level::Critical
+    }
 }
 
 /// Returns the findings about brokers and partitions that follow from the metadata alone.
 pub fn findings_in_metadata(health: &Health) -> Vec<Finding> {
     let (mut found, commands) = (Vec::new(), Commands::of_brokers(&health.overview.brokers));
     brokers::add_findings(&mut found, health, &[], &commands);
-    found
+    sorted(found)
 }
 
 /// Adds why voters are missing. The first cause also says what that means for the quorum.
@@ -84,6 +107,9 @@ fn add_missing_voters(found: &mut Vec<Finding>, report: &Report, commands: &Comm
     if found.is_empty() {
         found.extend(election::no_leader(report, commands));
     }
+    let level = level_of_quorum(report);
+    found.iter_mut().for_each(|it| it.raise(level));
+
     // These say it themselves.
     let without_majority = [Code::LostMajority, Code::VotersAddedTooEarly];
     if let Some(first) = found

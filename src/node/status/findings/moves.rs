@@ -12,7 +12,7 @@ use kraftd_metadata::{
 };
 use kraftd_protocol::NodeId;
 
-use super::{Code, Commands, Finding, Step};
+use super::{Code, Commands, Finding, Step, plural, retirement::cancel_reassignments};
 
 pub(super) fn findings(health: &Health, commands: &Commands) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -25,7 +25,7 @@ pub(super) fn findings(health: &Health, commands: &Commands) -> Vec<Finding> {
     }
     for id in with_mode(Mode::PartlyDrained, health) {
         let what = format!(
-            "The drain of broker {id} has left replicas that were offline, or not in its plan."
+            "Broker {id} is not empty after its drain. It has replicas that were offline, or not in the plan."
         );
         found.push(drain_again(what, &[id], commands));
     }
@@ -63,6 +63,13 @@ fn hindered(
 ) -> Option<Finding> {
     match hindrance {
         Hindrance::OfflinePartitions { .. } => None,
+        Hindrance::OtherReassignments { awaited, .. } if !awaited.is_empty() => {
+            let ids = Vec::from_iter(awaited.iter().copied());
+            let start = Step::new(format!("Start {}.", brokers(&ids))).on(&ids);
+            let condition = format!("If {} will not return", plural(&ids, "it", "one"));
+            let finding = Finding::new(Code::MovesBlocked, hindrance.what()).first([start]);
+            Some(finding.when(&condition, [cancel_reassignments(&ids, commands)]))
+        }
         Hindrance::OtherReassignments { .. } => {
             let wait = Step::new(
                 "Wait for those reassignments, or cancel them with that tool. This command lists \

@@ -264,6 +264,7 @@ mod tests {
             rack: None,
             state: BrokerState::Active,
             mode: None,
+            cordon: None,
         }));
         for (awaited, words) in [
             (vec![NodeId(3)], ", with 3 for LOST. Several"),

@@ -36,11 +36,15 @@ pub(super) fn refusal(what: String, ids: &[NodeId], report: &Report) -> Finding 
 
 /// Reports the bootstrap servers that refuse this command, if it knows no voters.
 pub(super) fn of_bootstrap_servers(report: &Report) -> Option<Finding> {
-    let refusals = report.bootstrap_servers.iter().filter_map(|it| {
+    let refusing = report
+        .bootstrap_servers
+        .iter()
+        .filter(|it| it.refuses_command());
+    let refusals = refusing.filter_map(|it| {
+        let error = it.error.as_ref()?;
         Some(format!(
-            "The controller at {} runs, but cannot be asked: {}.",
-            it.address,
-            it.refusal.as_ref()?
+            "The controller at {} runs, but cannot be asked: {} ({error}).",
+            it.address, error.kind
         ))
     });
     let what = Vec::from_iter(refusals).join("\n");

@@ -1,22 +1,26 @@
 //! Findings about what the command could not read. That part of the cluster is neither well nor down.
 
 use super::{Code, Finding, Step};
-use crate::status::Report;
+use crate::status::{Level, Report};
 
 pub(in crate::status) fn nothing_checked(reason: &str, is_down: bool) -> Finding {
-    let (code, what, action) = match is_down {
+    let (code, level, what, action) = match is_down {
         true => (
             Code::ControllersUnreachable,
+            Level::Critical,
             "No controller has described the quorum",
             "Check the addresses and the network, and that the controllers run.",
         ),
         false => (
             Code::NotChecked,
+            Level::Unknown,
             "This command could not ask the quorum",
             "Correct the file, the addresses or the security settings of this command.",
         ),
     };
-    Finding::new(code, format!("{what}: {reason}")).first([Step::new(action)])
+    Finding::new(code, format!("{what}: {reason}"))
+        .at(level)
+        .first([Step::new(action)])
 }
 
 pub(super) fn metadata(report: &Report) -> Option<Finding> {
@@ -24,5 +28,9 @@ pub(super) fn metadata(report: &Report) -> Option<Finding> {
     let what = format!("This command has not checked the brokers and partitions: {reason}");
     let action = "Run kraftd status on the host of a controller, as its user. There it needs no \
                   permission for them.";
-    Some(Finding::new(Code::NotChecked, what).first([Step::new(action)]))
+    Some(
+        Finding::new(Code::NotChecked, what)
+            .at(Level::Unknown)
+            .first([Step::new(action)]),
+    )
 }

@@ -178,7 +178,7 @@ impl Inquiry {
                 .filter(|id| state.operator_requests().maintains(*id))
                 .collect(),
             lost_majority,
-            default_min_isr: (minimum.source != Source::Unknown).then_some(minimum.value),
+            default_min_isr: minimum.known(),
             default_min_isr_source: minimum.source,
         }))
     }

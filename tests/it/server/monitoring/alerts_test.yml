@@ -100,3 +100,49 @@ tests:
   promql_expr_test:
   - <<: *firing
     exp_samples: [{labels: '{alertname="KraftdCertificateExpiresSoon", job="sick"}', value: 1}]
+# The verdict. In the well cluster, a controller restarts. In the sick one, the finding keeps changing.
+- interval: 1m
+  input_series:
+  - {series: 'kraftd_verdict{job="sick", level="critical", code="brokers-down"}', values: _x27 2 stale 2 stale}
+  - {series: 'kraftd_verdict{job="sick", level="critical", code="topic-refused"}', values: _x26 2 stale 2 stale 2}
+  - {series: 'kraftd_verdict{job="well", level="healthy"}', values: 0x26 stale}
+  - {series: 'kraftd_verdict{job="well", level="warning", code="controllers-down"}', values: _x27 1x2 stale}
+  - {series: 'kraftd_verdict{job="well", level="critical", code="no-leader"}', values: _x30 2}
+  promql_expr_test:
+  - <<: *firing
+    exp_samples: [{labels: '{alertname="KraftdCritical", job="sick"}', value: 1}]
+- interval: 1m
+  input_series:
+  - {series: 'kraftd_verdict{job="sick", instance="1", level="critical", code="brokers-down"}', values: 2x30}
+  - {series: 'kraftd_verdict{job="sick", instance="2", level="warning", code="voter-copying"}', values: 1x30}
+  - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="sick", instance="1"}', values: 1x30}
+  - {series: 'kraftd_verdict{job="well", instance="1", level="healthy"}', values: 0x30}
+  promql_expr_test:
+  - <<: *firing
+    exp_samples: [{labels: '{alertname="KraftdCritical", job="sick"}', value: 1}]
+  alert_rule_test:
+  - alertname: KraftdCritical
+    eval_time: 30m
+    exp_alerts:
+    - exp_labels: {job: sick, severity: critical}
+      exp_annotations:
+        summary: The quorum does not work, or clients fail. Run kraftd status.
+        findings: '[critical: brokers-down][warning: voter-copying]'
+        manual: docs/TROUBLESHOOTING.md
+# A voter is cut off.
+- interval: 1m
+  input_series:
+  - {series: 'kraftd_verdict{job="sick", instance="1", level="warning", code="controllers-unreachable"}', values: 1x30}
+  - {series: 'kraftd_verdict{job="sick", instance="2", level="critical", code="controllers-unreachable"}', values: 2x30}
+  - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="sick", instance="1"}', values: 1x30}
+  - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="sick", instance="2"}', values: 0x30}
+  promql_expr_test:
+  - <<: *firing
+    exp_samples: [{labels: '{alertname="KraftdWarning", job="sick"}', value: 1}]
+- interval: 1m
+  input_series:
+  - {series: 'kraftd_verdict{job="sick", level="unknown", code="security-mismatch"}', values: 3x30}
+  - {series: 'kraftd_verdict{job="well", level="unknown"}', values: _x30 3}
+  promql_expr_test:
+  - <<: *firing
+    exp_samples: [{labels: '{alertname="KraftdUnknown", job="sick"}', value: 1}]

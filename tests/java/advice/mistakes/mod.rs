@@ -1,8 +1,8 @@
 //! One mistake of an operator, drawn by a seed. Real clients are the judge: if a producer or a consumer group fails,
 //! `status` or `check` must lead to the cause. Even seeds have the tutorial's nodes, and odd ones a secured cluster.
 //!
-//! Each seed prints a row: the mistake, what clients felt, the codes of `status`, the number of problems that `check`
-//! has found, and the lead.
+//! Each seed prints a row: the mistake, what clients felt, the verdict, the codes of `status`, the number of problems
+//! that `check` has found, and the lead.
 
 mod draw;
 mod files;
@@ -89,10 +89,12 @@ fn play(seed: u64) {
 
     println!("{said:#?}");
     let lead = said.lead_to(&cause, &stage);
+    let verdict = stage.agreed_verdict(&stage.view_of(host));
     println!(
-        "KRAFTD_SEED={seed} | {setup:?}, factor {replicas} | {} | {} | {} | {} | {}",
+        "KRAFTD_SEED={seed} | {setup:?}, factor {replicas} | {} | {} | {} | {} | {} | {}",
         cause.text,
         failure.unwrap_or("served"),
+        verdict.level,
         joined(said.status.iter().map(|it| &it.code)),
         said.check.len(),
         lead.unwrap_or("no lead"),

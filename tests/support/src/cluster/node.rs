@@ -47,6 +47,8 @@ pub struct Node {
     pub folder: PathBuf,
     /// Further arguments of the server, after its file.
     pub arguments: Vec<OsString>,
+    /// Further variables of the server.
+    pub variables: Vec<(&'static str, String)>,
     place: Place,
     host: Option<&'static str>,
     /// Its `KAFKA_OPTS`.
@@ -74,6 +76,7 @@ impl Node {
             kind,
             folder,
             arguments: Vec::new(),
+            variables: Vec::new(),
             place: (settings.place)(id),
             host: settings.host,
             kafka_options: settings.kafka_options.clone(),
@@ -229,6 +232,7 @@ impl Node {
         command.arg(self.properties()).current_dir(&self.folder);
         command
             .args(&self.arguments)
+            .envs(self.variables.clone())
             .env("KAFKA_OPTS", &self.kafka_options);
         let name = format!("node {}", self.id);
         self.process = Some(Process::start(&name, command, &self.log()));

@@ -1,7 +1,8 @@
 //! `kraftd status`: prints the status report of the quorum, and exits with 0 if the quorum can commit.
 
+mod monitor;
+
 use std::{
-    io,
     path::{Path, PathBuf},
     thread,
     time::{Duration, Instant},
@@ -11,34 +12,30 @@ use kraftd::{
     config::Identity,
     config::login_of,
     console::say,
-    failure::{Failure, Outcome, exit_with, fail},
+    failure::{Failure, Outcome, fail},
     inspect::{ReadError, Replica, Start},
     log::meta_properties,
     machine::read_with_timeout,
     metadata::{brokers::lone_replicas, health::Health, partitions::Partition},
     protocol::{NodeId, program::Program},
     security::sasl::Mechanism,
-    status::{Report, Reporter, Verdict, VoterReport, VoterState, text},
+    status::{RESPONSE_TIMEOUT, Report, Reporter, VoterReport, VoterState, text},
     supervisor::layout::Layout,
     transport::PeerError,
 };
-use terminal_size::{Width, terminal_size_of};
 
 use super::{
     duration,
     node_file::HOW_TO_NAME,
+    output,
     progress::Bar,
     target::{self, Cluster},
 };
 
-/// How long a voter may take to respond, unless `--timeout` says so.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a second try. A name server that is down costs each lookup five seconds.
 const SECOND_TIMEOUT: Duration = Duration::from_secs(8);
 /// `--wait` doubles the timeout up to this, while voters are too slow for it.
 const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(32);
-/// `--monitor` reports an outage or a failed check only if it lasts this long. An election takes less.
-const MIN_ALARM: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
@@ -49,7 +46,7 @@ pub struct Arguments {
     /// Print one JSON object instead of text.
     #[arg(long)]
     json: bool,
-    /// Print one line, and exit as a monitoring plugin does: 0 well, 1 degraded, 2 outage, 3 unknown.
+    /// Print one line, and exit as a monitoring plugin does: 0 healthy, 1 warning, 2 critical, 3 unknown.
     #[arg(long, conflicts_with_all = ["json", "wait"])]
     monitor: bool,
     /// Wait until every voter runs and has caught up, and so has the broker of each node with both roles. Use it
@@ -57,6 +54,7 @@ pub struct Arguments {
     #[arg(long)]
     wait: bool,
     /// How long to wait for voters that do not respond: 2s by default. With --wait: when to give up, and exit with 1.
+    /// With --monitor: the limit of the whole command, 8s by default.
     #[arg(long, value_name = "TIME", value_parser = duration::above_zero)]
     timeout: Option<Duration>,
     #[command(flatten)]
@@ -101,12 +99,12 @@ impl NoReport {
 pub fn run(mut arguments: Arguments) -> Outcome {
     arguments.target.config = arguments.file.take().or(arguments.target.config);
     if arguments.monitor {
-        return monitor(&arguments);
+        return monitor::run(arguments.target, arguments.timeout);
     }
     let print = |report: &Report| -> Outcome {
         let output = match arguments.json {
             true => serde_json::to_string_pretty(report)?,
-            false => for_terminal(report),
+            false => text::format(report, output::terminal_width()),
         };
         say!("{}", output.trim_end());
         Ok(())
@@ -130,23 +128,6 @@ pub fn run(mut arguments: Arguments) -> Outcome {
     }
 }
 
-fn monitor(arguments: &Arguments) -> Outcome {
-    let began = Instant::now();
-    loop {
-        let is_last = began.elapsed() >= MIN_ALARM;
-        let report = match gather(arguments) {
-            Ok((report, _)) => report,
-            Err(error) => error.as_report().ok_or(error.failure)?,
-        };
-        let verdict = Verdict::of(&report);
-        if matches!(verdict, Verdict::Well | Verdict::Degraded) || is_last {
-            say!("{}", verdict.line(&report));
-            return exit_with(verdict as u8);
-        }
-        thread::sleep(MIN_ALARM / 3);
-    }
-}
-
 /// Returns the report, and what `--wait` has waited for in vain.
 fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
     let timeout = arguments
@@ -154,13 +135,30 @@ fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
         .filter(|_| !arguments.wait)
         .unwrap_or(RESPONSE_TIMEOUT);
     let cluster = arguments.target.any_cluster("status", timeout)?;
-    let (mut report, missing) = match arguments.wait {
+    let (report, missing) = match arguments.wait {
         true => wait(&cluster, arguments.timeout)?,
         false => (ask(&cluster, timeout)?, None),
     };
+    let second_timeout = arguments.timeout.is_none().then_some(SECOND_TIMEOUT);
+    let report = complete(report, &cluster, second_timeout)?;
+    if !arguments.json {
+        check_guess(&cluster, &report)?;
+    }
+    Ok((report, missing))
+}
+
+/// Adds what the first answers lack.
+fn complete(
+    mut report: Report,
+    cluster: &Cluster,
+    second_timeout: Option<Duration>,
+) -> Result<Report, ReadError> {
     // Without the leader's answer, the report would call a healthy quorum leaderless.
-    if arguments.timeout.is_none() && report.leader.is_none() && report.needs_more_time() {
-        report = ask(&cluster, SECOND_TIMEOUT)?;
+    if let Some(timeout) = second_timeout
+        && report.leader.is_none()
+        && report.needs_more_time()
+    {
+        report = ask(cluster, timeout)?;
     }
     if !report.has_current_metadata() {
         let (followers, mut error) = (followers_in(&report), None);
@@ -174,19 +172,22 @@ fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
         });
         report = report.with_metadata_error(error);
     }
-    let report = report.for_this_shell(&cluster.options);
-    if let Some((sample, _)) = cluster.node.filter(|_| cluster.is_guess)
+    Ok(report.for_this_shell(&cluster.options))
+}
+
+/// Fails if the command has only guessed the file, and has found no cluster with it.
+fn check_guess(cluster: &Cluster, report: &Report) -> Outcome {
+    if let Some((sample, _)) = cluster.node.as_ref().filter(|_| cluster.is_guess)
         && report.cluster_id.is_none()
         && report.usable == 0
-        && !arguments.json
     {
-        fail!(
+        return fail!(
             "specify the node's configuration file: no controller runs on this machine, and the node of {} is not \
              formatted\n{HOW_TO_NAME}",
             sample.display()
-        )?;
+        );
     }
-    Ok((report, missing))
+    Ok(())
 }
 
 fn ask(cluster: &Cluster, timeout: Duration) -> Result<Report, ReadError> {
@@ -358,21 +359,12 @@ fn address_of(voter: &VoterReport) -> (String, u16) {
 /// Copies the metadata from the leader that these servers name, and sums it up.
 fn copy_health(mut cluster: Cluster, servers: Vec<(String, u16)>) -> Outcome<Health> {
     cluster.target.servers = servers;
-    let replica = cluster.read::<()>(Start::Newest)?;
-    let mut health = replica.state().health(&cluster.options());
+    let mut replica = cluster.read::<()>(Start::Newest)?;
+    let options = cluster.options_with(&mut replica.leader);
+    let mut health = replica.state().health(&options);
     // The leader may fence early, whatever the settings of this command say.
     health.lone_replica_topics = lone_replicas::topics(replica.state());
     // Only a controller knows whether these elections were recent.
     health.replaced_leaders.clear();
     Ok(health)
-}
-
-/// Formats the report for the width of the terminal. Output to a file or a pipe is not wrapped, so that scripts can
-/// parse it.
-fn for_terminal(report: &Report) -> String {
-    let text = text::format(report);
-    match terminal_size_of(io::stdout()) {
-        Some((Width(columns), _)) => text::wrap(&text, columns.into()),
-        None => text,
-    }
 }
