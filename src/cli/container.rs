@@ -11,6 +11,7 @@ use std::{
 
 use clap::{Parser, Subcommand};
 use kraftd::{
+    client::connection::Connector,
     config::{IMAGE_FILE, IMAGE_VOLUME, Identity},
     console::{self, complain},
     failure::{Outcome, fail},
@@ -178,7 +179,8 @@ fn check_health(file: Option<&Path>) -> Outcome {
     let file = node_file::named_or_found(file, "container health")?;
     let node = file.values().and_then(Identity::of)?;
     let id = node.node_id;
-    let report = Reporter::new(&file.path, node, None).report(HEALTH_TIMEOUT);
+    let connector = Connector::of(&node, HEALTH_TIMEOUT);
+    let report = Reporter::new(&file.path, node, None).report(&connector);
     // Some file systems cannot have the socket by which a node reports itself.
     let responds = report
         .voters

@@ -18,7 +18,7 @@ pub enum Command {
     /// Move the leaders off a broker, and keep them off until `resume`. Its replicas stay.
     Maintain(maintain::Arguments),
     /// Move all replicas off a broker, and place no new ones there until --cancel.
-    Drain(moves::Drain),
+    Drain(Box<moves::Drain>),
     /// End the maintenance of a broker, and return its leaders.
     Resume(maintain::Arguments),
     /// Remove a stopped broker that has no replicas.

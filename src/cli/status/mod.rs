@@ -9,6 +9,7 @@ use std::{
 };
 
 use kraftd::{
+    client::connection::Connector,
     config::Identity,
     config::login_of,
     console::say,
@@ -339,7 +340,8 @@ fn of_node(file: &Path, identity: &Identity, timeout: Duration) -> Report {
         Some((controller, properties.map(|it| it.cluster_id)))
     });
     let (identity, cluster_id) = on_disk.flatten().unwrap_or((identity.clone(), None));
-    Reporter::new(file, identity, cluster_id).report(timeout)
+    let connector = Connector::of(&identity, timeout);
+    Reporter::new(file, identity, cluster_id).report(&connector)
 }
 
 fn followers_in(report: &Report) -> Vec<(String, u16)> {

@@ -8,7 +8,7 @@ use crate::{Options, State, partitions::Partition};
 
 /// The minimum that is assumed if only the files of the brokers have one. It is the usual choice for three replicas. A
 /// partition with fewer is assumed to need one replica, because it would otherwise survive no restart.
-pub const ASSUMED: usize = 2;
+const ASSUMED: usize = 2;
 
 /// The minimum of topics that do not set one. Scripts read its JSON, so the serialized names must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub enum Source {
     CommandLine,
     /// The file of a node.
     File,
-    /// Only the brokers know it, so the value is [`ASSUMED`].
+    /// Only the brokers know it, so the value is assumed.
     Unknown,
 }
 
@@ -81,7 +81,7 @@ impl Minimum {
         state.topics.min_isr(topic_id).or(self.known()).unwrap_or(1)
     }
 
-    /// Returns the minimum of a partition, which may be [`ASSUMED`].
+    /// Returns the minimum of a partition, which may be assumed.
     pub fn of_partition(self, state: &State, topic_id: Uuid, partition: &Partition) -> usize {
         let known = state.topics.min_isr(topic_id).or(self.known());
         known.unwrap_or(partition.assumed_min_isr())

@@ -144,6 +144,15 @@ impl Connector {
         Connector::with(security.tls.map(Ok), security.login.map(Ok), timeout)
     }
 
+    /// Returns a connector with what a running node uses for its peers.
+    pub(crate) fn of_running_node(
+        tls: Option<Arc<ClientConfig>>,
+        login: Option<Arc<Login>>,
+        timeout: Duration,
+    ) -> Connector {
+        Connector::new_secured(tls.map(Ok), login.map(Ok), timeout)
+    }
+
     fn with(
         tls: Option<Result<Tls, String>>,
         login: Option<Result<Login, String>>,
@@ -152,6 +161,14 @@ impl Connector {
         let login = login.map(|login| login.map(Arc::new));
         let tls =
             tls.map(|settings| client_config(&settings?).map_err(|problem| problem.on_one_line()));
+        Connector::new_secured(tls, login, timeout)
+    }
+
+    fn new_secured(
+        tls: Option<Result<Arc<ClientConfig>, String>>,
+        login: Option<Result<Arc<Login>, String>>,
+        timeout: Duration,
+    ) -> Connector {
         let allowance = match (&login, &tls) {
             (None, None) => Duration::ZERO,
             _ => HANDSHAKE_ALLOWANCE,

@@ -5,13 +5,18 @@ use std::{
     time::{Duration, Instant},
 };
 
+use kraftd_security::sasl::Login;
 use tokio::{
     sync::Mutex as AsyncMutex,
     task::{JoinError, spawn_blocking},
     time::timeout,
 };
 
-use crate::status::{RESPONSE_TIMEOUT, Report, Reporter, Verdict};
+use super::security::Tls;
+use crate::{
+    client::connection::Connector,
+    status::{RESPONSE_TIMEOUT, Report, Reporter, Verdict},
+};
 
 /// How long a report is cached. The other controllers get one query in this time, however many clients ask.
 pub(super) const MAX_AGE: Duration = Duration::from_secs(1);
@@ -24,6 +29,9 @@ const MAX_VERDICT_AGE: Duration = Duration::from_secs(150);
 
 pub(super) struct Reports {
     reporter: Reporter,
+    /// The certificates that the node has now. Its file may name stores that have been replaced since its start.
+    tls: Option<Arc<Tls>>,
+    login: Option<Arc<Login>>,
     /// The timeout for the next report. It is locked while one is made.
     next_timeout: Arc<AsyncMutex<Duration>>,
     last: Mutex<Option<Cached>>,
@@ -33,9 +41,15 @@ pub(super) struct Reports {
 type Cached = (Instant, Arc<Report>);
 
 impl Reports {
-    pub(super) fn new(reporter: Reporter) -> Reports {
+    pub(super) fn new(
+        reporter: Reporter,
+        tls: Option<Arc<Tls>>,
+        login: Option<Arc<Login>>,
+    ) -> Reports {
         Reports {
             reporter,
+            tls,
+            login,
             next_timeout: Arc::new(AsyncMutex::new(RESPONSE_TIMEOUT)),
             last: Mutex::default(),
         }
@@ -52,7 +66,9 @@ impl Reports {
         let reports = self.clone();
         let task = spawn_blocking(move || {
             let (began, timeout) = (Instant::now(), *next_timeout);
-            let report = Arc::new(reports.reporter.report(timeout));
+            let tls = reports.tls.as_ref().map(|it| it.client_config());
+            let connector = Connector::of_running_node(tls, reports.login.clone(), timeout);
+            let report = Arc::new(reports.reporter.report(&connector));
             let hears_leader = report
                 .node
                 .as_ref()

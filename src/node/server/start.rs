@@ -101,6 +101,11 @@ pub fn run_monitored(
     let tls = tls
         .filter_map(|(it, bound)| Some((it.bound.name.clone(), bound.tls.clone()?)))
         .collect();
+    let reports = Reports::new(
+        Reporter::new(file, config.identity.clone(), Some(cluster_id.clone())),
+        listeners.first().and_then(|first| first.tls.clone()),
+        config.listener.sasl.as_ref().map(|sasl| sasl.login.clone()),
+    );
     let network = start_network(NetworkSetup {
         config,
         cluster_id: cluster_id.clone(),
@@ -129,7 +134,6 @@ pub fn run_monitored(
     let node_id = config.identity.node_id;
     let exporter =
         ExporterAgent::first(&config.identity.values).filter(|_| !http_listeners.is_empty());
-    let reporter = Reporter::new(file, config.identity.clone(), Some(cluster_id.clone()));
     let source = metrics::Source {
         dialect: config.monitoring.dialect,
         started_ms: clock.now().wall_clock_ms,
@@ -144,7 +148,7 @@ pub fn run_monitored(
         tls,
         rules: exporter.map(metrics::UserRules::start).transpose()?,
         rates: Arc::default(),
-        reports: Arc::new(Reports::new(reporter)),
+        reports: Arc::new(reports),
     };
     monitor(source.clone());
     network_thread.spawn(http::serve(http_listeners, source));

@@ -57,13 +57,13 @@ impl Reporter {
     /// Queries the voters, and blocks until they have responded or timed out.
     ///
     /// The voters in the log take precedence over those in the configuration.
-    pub fn report(&self, timeout: Duration) -> Report {
+    pub fn report(&self, connector: &Connector) -> Report {
         let identity = &self.identity;
-        let mut report = self.report_on(&identity.voters, timeout);
-        let voters_in_log = self.voters_in_log(&report, timeout);
+        let mut report = self.report_on(&identity.voters, connector);
+        let voters_in_log = self.voters_in_log(&report, connector);
         if !voters_in_log.is_empty() {
             if voters_in_log != identity.voters {
-                report = self.report_on(&voters_in_log, timeout);
+                report = self.report_on(&voters_in_log, connector);
             }
             report.has_voters_in_log = true;
         } else if report.voters.is_empty() {
@@ -71,7 +71,7 @@ impl Reporter {
             report = self.report_from(
                 &[],
                 &servers_besides(&[], &identity.bootstrap_servers),
-                timeout,
+                connector,
             );
         }
         report.judged()
@@ -79,14 +79,14 @@ impl Reporter {
 
     /// Returns the voters of a dynamic quorum. The local node names them, or else the leader, the log on the disk, or
     /// any other controller. `report` is about the voters in the file.
-    fn voters_in_log(&self, report: &Report, timeout: Duration) -> Vec<Voter> {
+    fn voters_in_log(&self, report: &Report, connector: &Connector) -> Vec<Voter> {
         let identity = &self.identity;
         match &report.node {
             Some(node) => return node.voters_in_log(),
             None if !identity.voters.is_empty() && !report.has_voters_in_log => return Vec::new(),
             None => {}
         }
-        let target = Target::of(identity, Connector::of(identity, timeout));
+        let target = Target::of(identity, connector.clone());
         let (mut voters, is_silent) = match target.voters_in_log() {
             Ok(voters) => (voters, false),
             Err(error) => (Vec::new(), error.is_silence()),
@@ -104,15 +104,15 @@ impl Reporter {
     fn query(
         &self,
         voters: &[Voter],
-        timeout: Duration,
+        connector: &Connector,
     ) -> (Option<io::Result<NodeStatus>>, Vec<Probed>) {
         let identity = &self.identity;
         let (dir, is_controller) = (&identity.metadata_log_dir, identity.is_controller);
-        let ask = move || is_controller.then(|| socket::ask(dir, timeout.max(MIN_LOCAL_TIMEOUT)));
+        let timeout = connector.timeout.max(MIN_LOCAL_TIMEOUT);
+        let ask = move || is_controller.then(|| socket::ask(dir, timeout));
         thread::scope(|scope| {
             let local = thread::Builder::new().spawn_scoped(scope, ask);
-            let connector = Connector::of(identity, timeout);
-            let probes = probe::all(voters, self.cluster_id.as_deref(), &connector);
+            let probes = probe::all(voters, self.cluster_id.as_deref(), connector);
             let node = match local {
                 Ok(local) => local.join().unwrap_or_default(),
                 // The user has reached the process limit.
@@ -122,19 +122,19 @@ impl Reporter {
         })
     }
 
-    fn report_on(&self, voters: &[Voter], timeout: Duration) -> Report {
+    fn report_on(&self, voters: &[Voter], connector: &Connector) -> Report {
         self.report_from(
             voters,
             &with_servers(voters, &self.identity.bootstrap_servers),
-            timeout,
+            connector,
         )
     }
 
     /// `asked` begins with the voters.
-    fn report_from(&self, voters: &[Voter], asked: &[Voter], timeout: Duration) -> Report {
+    fn report_from(&self, voters: &[Voter], asked: &[Voter], connector: &Connector) -> Report {
         let identity = &self.identity;
         let dir = &identity.metadata_log_dir;
-        let (node, mut probes) = self.query(asked, timeout);
+        let (node, mut probes) = self.query(asked, connector);
         judge_by_leader(asked, &mut probes);
         let (node, node_error) = match node {
             Some(Ok(node)) => (Some(node), None),
@@ -163,7 +163,7 @@ impl Reporter {
                 node: probe.and_then(Probe::kraftd_id),
             }
         };
-        let is_secured = Connector::of(identity, timeout).is_secured();
+        let is_secured = connector.is_secured();
         let file = shell_word(self.file.display());
         Report {
             bootstrap_servers: identity.bootstrap_servers.iter().map(server).collect(),

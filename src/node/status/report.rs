@@ -308,7 +308,10 @@ impl Report {
                 .filter(move |it| it.hears_leader && it.leader_id == Some(id))
                 .count()
         };
-        let mut silent = self.voters.iter().filter(|it| it.error.is_some());
+        let mut silent = self
+            .voters
+            .iter()
+            .filter(|it| it.error.is_some() || it.is_late);
         let leader = silent.find(|it| followers(it.id) >= (self.majority - 1).max(1))?;
         self.leader.is_none().then_some(leader.id)
     }

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt::Write};
 use kraftd_base::words::{brokers, counted, escaped, listed};
 use kraftd_metadata::{
     brokers::detection::{Detection, Detections},
-    configs::minimum::{ASSUMED, Minimum},
+    configs::minimum::Minimum,
     overview::{BrokerView, Overview, Totals},
 };
 use kraftd_protocol::{
@@ -191,8 +191,8 @@ pub fn assumed_minimum(minimum: Minimum, counts: &Totals) -> Option<String> {
     let matters = counts.under_replicated > counts.under_min_isr - counts.under_assumed_min_isr;
     (minimum.known().is_none() && matters).then(|| {
         format!(
-            "Only the brokers know their min.insync.replicas. It is assumed to be {ASSUMED}, or 1 for a partition with \
-             fewer than three replicas. Set the real value in the files of the controllers, too."
+            "Only the brokers know their min.insync.replicas. It is assumed to be {}, or 1 for a partition with \
+             fewer than three replicas. Set the real value in the files of the controllers, too.", minimum.value
         )
     })
 }

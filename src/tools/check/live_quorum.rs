@@ -50,9 +50,9 @@ pub struct Examination {
 
 impl Examination {
     pub fn of(target: &Target) -> Outcome<Examination> {
-        let nodes = first_that_answers(target, |address| {
-            RemoteLog::open(address, &target.connector)?;
-            Ok(LiveNodes::ask(address, &target.connector))
+        let nodes = first_that_answers(target, |address, connector| {
+            RemoteLog::open(address, connector)?;
+            Ok(LiveNodes::ask(address, connector))
         })?;
         let (mut warnings, mut errors) = (Vec::new(), nodes.errors());
         let copy = match Replica::read(target, Start::Newest, &|_| ()) {
@@ -78,30 +78,28 @@ impl Examination {
     }
 }
 
-/// Calls `open` for one address after the other. The error tells what each of them said.
-fn first_that_answers<T>(
+/// Calls `open` for all addresses at once. The error tells what each of them said.
+fn first_that_answers<T: Send + 'static>(
     target: &Target,
-    open: impl Fn((&str, u16)) -> Result<T, RequestError>,
+    open: impl Fn((&str, u16), &Connector) -> Result<T, RequestError> + Clone + Send + 'static,
 ) -> Outcome<T> {
-    let mut errors = Vec::new();
-    for (host, port) in &target.servers {
-        let opened = open((host, *port));
+    let opened = target.first(move |address, connector| {
+        let opened = open(address, connector);
         let has_answered = opened
             .as_ref()
             .err()
             .is_none_or(|it| it.code != ErrorCode::NONE || is_refusal(it));
-        let too_old = has_answered.then(|| too_old((host, *port), &target.connector));
+        let too_old = has_answered.then(|| too_old(address, connector));
         let reason = match (too_old.flatten(), opened) {
             (Some(reason), _) => reason,
-            (None, Ok(opened)) => return Ok(opened),
             (None, Err(error)) if is_refusal(&error) => format!(
                 "{error}. If this listener uses TLS or SASL, add --command-config FILE, or the file of one of its controllers"
             ),
-            (None, Err(error)) => error.to_string(),
+            (None, opened) => return opened,
         };
-        errors.push(format!("{host}:{port}: {reason}"));
-    }
-    Err(errors.join("\n").into())
+        Err(RequestError::new(PeerError::Other, reason))
+    });
+    Ok(opened?)
 }
 
 fn is_refusal(error: &RequestError) -> bool {
@@ -180,8 +178,9 @@ impl Copy {
 
     /// Connects to the next leader, to read on from where the copy ends.
     fn find_leader(&mut self, target: &Target) -> Outcome {
-        let open = |address: (&str, u16)| {
-            RemoteLog::open_at(address, self.replica.content.id, &target.connector)
+        let end = self.replica.content.id;
+        let open = move |address: (&str, u16), connector: &Connector| {
+            RemoteLog::open_at(address, end, connector)
         };
         first_that_answers(target, open).map(|leader| self.replica.leader = leader)
     }

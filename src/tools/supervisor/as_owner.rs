@@ -78,14 +78,13 @@ pub fn show(pid: Pid, arguments: &[&str]) -> Result<ExitCode, SupervisorError> {
         .take()
         .map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut console::Relay));
     let _shown = errors.join();
-    let has_succeeded = child.wait().map_err(failed)?.success();
+    let code = child.wait().map_err(failed)?.code();
     match shown {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(SupervisorError::io("write to standard output", error))
         }
         // The reader of our output may have exited.
-        Ok(_) | Err(_) if has_succeeded => Ok(ExitCode::SUCCESS),
-        Ok(_) | Err(_) => Ok(ExitCode::FAILURE),
+        Ok(_) | Err(_) => Ok(code.map_or(ExitCode::FAILURE, |it| ExitCode::from(it as u8))),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use kraftd_node::{
-    client::{connection::Connector, quorum},
+    client::{connection::Connector, quorum, target::Target},
     config::{Identity, Voter},
     status::{self, NodeStatus},
 };
@@ -81,11 +81,13 @@ impl Quorum {
         let connector = Connector::like(self.identity.as_ref(), ANSWER_TIMEOUT);
         let mut has_leader = quorum::has_leader(&voters, &connector);
         if !has_leader {
-            let mut servers = self.bootstrap_servers.iter();
-            let newest = servers
-                .find_map(|(host, port)| quorum::voters_in_log((host, *port), &connector).ok())
-                .unwrap_or_default();
-            has_leader = quorum::has_leader(&newest, &connector);
+            let target = Target {
+                servers: self.bootstrap_servers.clone(),
+                connector,
+                cluster_id: None,
+            };
+            let newest = target.voters_in_log().unwrap_or_default();
+            has_leader = quorum::has_leader(&newest, &target.connector);
             if has_leader {
                 voters = newest;
             }

@@ -299,6 +299,8 @@ fn a_command_of_root_keeps_its_directory_and_ends_with_ctrl_c() {
         "controller.quorum.voters={}@localhost:{},1@127.0.0.1:1",
         node.id, node.port
     );
+    let monitor = typed(&["status", "--monitor", "--override", &voters]).output_in_time();
+    says(&monitor.expect("runs"), 2, "CRITICAL");
     let mut waiting = new_command("sh");
     waiting
         .args(["-c", "exec \"$0\" \"$@\" 9<log"])

@@ -20,9 +20,10 @@ use kraftd::{
     },
 };
 use testing::issuer::{CA, Issuer, NODE, by};
+use testing::monitors::scrape;
 
 use super::{controllers::Controllers, sasl::PLAIN};
-use crate::cli::home::{text, wait_until};
+use crate::cli::home::{free_ports, text, wait_until};
 
 fn certificate(name: &str) -> PathBuf {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/certificates");
@@ -244,6 +245,28 @@ fn stores_that_are_set_with_kafka_configs_take_effect() {
     controllers.run();
     wait_until("the same after a restart", || {
         controllers.answers(&controllers.connector(0)) && !controllers.answers(&client)
+    });
+}
+
+/// After a renewal, the store that the node has started with may be gone.
+#[test]
+fn the_verdict_of_a_node_does_not_need_its_first_keystore() {
+    let (issuer, ports) = (Issuer::with_authority(), free_ports::<3>());
+    let stores = issuer.stores("node", &["ca"]);
+    let _running = Controllers::start(
+        |at| {
+            format!(
+                "listener.security.protocol.map=CONTROLLER:SSL\nssl.client.auth=required\n\
+                 kraftd.http.listener=127.0.0.1:{}\n{stores}",
+                ports[at]
+            )
+        },
+        &[],
+        "",
+    );
+    fs::remove_file(issuer.path("node.pem")).expect("removes");
+    wait_until("the warning of a cluster that only lacks brokers", || {
+        scrape(ports[0]).contains("kraftd_verdict{code=\"\",level=\"warning\"}")
     });
 }
 

@@ -11,7 +11,7 @@ use kraftd_security::{
     Principal, PrincipalMapping,
     certificate::{Certificate, Lifetime},
 };
-use rustls::{ServerConfig, pki_types::CertificateDer};
+use rustls::{ClientConfig, ServerConfig, pki_types::CertificateDer};
 use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -55,6 +55,10 @@ impl Tls {
 
     pub fn server_config(&self) -> Arc<ServerConfig> {
         self.configs().server.clone()
+    }
+
+    pub(crate) fn client_config(&self) -> Arc<ClientConfig> {
+        self.configs().client.clone()
     }
 
     /// Returns the subject of each certificate that the node shows now, and its expiry in seconds since 1970. The
@@ -106,7 +110,7 @@ impl Tls {
     /// Performs the handshake with another controller.
     pub async fn connect(&self, socket: TcpStream, host: &str) -> io::Result<Stream> {
         let name = server_name(host, || socket.peer_addr())?;
-        let connector = TlsConnector::from(self.configs().client.clone());
+        let connector = TlsConnector::from(self.client_config());
         let stream = connector.connect(name, socket).await?;
         Ok(Stream::Tls(Box::new(stream.into())))
     }
