@@ -3,14 +3,16 @@
 groups:
 - name: kraftd
   rules:
-  # These three follow the verdict of `kraftd status`. A controller that is cut off sees no leader, so the verdict of
-  # the active controller outweighs its own.
+  # These three follow the verdict of `kraftd status`. A controller that is cut off sees no leader, so the active one
+  # can overrule it. On brokers, no controller is overruled: its file may be the only one with min.insync.replicas.
   - alert: KraftdCritical
     expr: |
-      count by (job, namespace, cluster, strimzi_io_cluster) (kraftd_verdict{level="critical"})
-      unless on (job, namespace, cluster, strimzi_io_cluster) (
-        kraftd_verdict{level=~"healthy|warning"}
-        and ignoring (code, level) kafka_controller_kafkacontroller_activecontrollercount == 1
+      count by (job, namespace, cluster, strimzi_io_cluster) (
+        kraftd_verdict{level="critical", code="brokers-down"}
+        or kraftd_verdict{level="critical"} unless on (job, namespace, cluster, strimzi_io_cluster) (
+          kraftd_verdict{level=~"healthy|warning"}
+          and ignoring (code, level) kafka_controller_kafkacontroller_activecontrollercount == 1
+        )
       )
     for: 30s
     labels: {severity: critical}
@@ -44,6 +46,15 @@ groups:
       findings: *findings
       manual: docs/TROUBLESHOOTING.md
 
+  # The verdict names one finding, so an older problem could hide this one.
+  - alert: KraftdVoterLost
+    expr: max by (job, namespace, cluster, strimzi_io_cluster) (kraftd_voters_unavailable) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: A voter is unavailable, so the quorum survives fewer failures. Run kraftd status.
+      manual: docs/TROUBLESHOOTING.md#controllers-down
+
   # The second term keeps the alert for an hour if no controller is scraped at all.
   - alert: KraftdNoActiveController
     expr: |
@@ -57,7 +68,7 @@ groups:
       summary: No controller can commit, or the active one is not scraped.
       manual: docs/TROUBLESHOOTING.md#controllers-down
 
-  # The next four only name symptoms. One of the first three fires with them, and has the severity.
+  # The next four only name symptoms. The alerts of the verdict fire with them, and have the severity.
   # An idle quorum commits twice a second, unless you change metadata.max.idle.interval.ms.
   - alert: KraftdCommitsStalled
     expr: min by (job, namespace, cluster, strimzi_io_cluster) (kafka_controller_kafkacontroller_lastappliedrecordlagms) > 5000

@@ -13,6 +13,7 @@ use kraftd::{
     metadata::{
         ReplayHook, State,
         changes::{Change, Kind, Narrator},
+        moves::command,
     },
     protocol::{NodeId, Offset, record_batch::RecordBatch, records::MetadataRecord},
     supervisor::layout::Layout,
@@ -27,7 +28,7 @@ use super::{
 
 #[derive(clap::Args)]
 pub struct Arguments {
-    /// Only changes of these topics, which may have been deleted.
+    /// Only changes of these topics, which may have been deleted. A * stands for any text.
     #[arg(long = "topic", value_name = "NAME", value_delimiter = ',')]
     topics: Vec<String>,
     /// Only changes that concern these brokers.
@@ -37,7 +38,8 @@ pub struct Arguments {
     /// host of a controller.
     #[arg(long = "user", value_name = "NAME")]
     users: Vec<String>,
-    /// Only changes of these kinds, such as topicDeleted, setting, acl or credential. A wrong kind lists all.
+    /// Only changes of these kinds, such as topicDeleted, setting, acl or credential.
+    /// The error for an unknown kind names all kinds.
     #[arg(long = "kind", value_name = "KIND", value_delimiter = ',', value_parser = kind)]
     kinds: Vec<Kind>,
     /// Only changes of the last 90m, 12h or 2d, or since a time in UTC: 2026-03-01 or "2026-03-01 14:30".
@@ -125,6 +127,11 @@ pub fn run(arguments: &Arguments) -> Outcome {
             }
         })
     })?;
+    if !arguments.users.is_empty() {
+        complain!(
+            "Each controller knows the users of different changes, so run this on the host of each."
+        );
+    }
     let since = known.since_ms.and_then(output::time).unwrap_or_default();
     match known.source {
         _ if since.is_empty() => {}
@@ -144,10 +151,11 @@ const LOG: &str = "log";
 
 impl Arguments {
     fn selects(&self, Change { origin, what }: &Change) -> bool {
-        let is_of_topic = what
-            .topic
-            .as_ref()
-            .is_some_and(|it| self.topics.contains(it));
+        let is_of_topic = what.topic.as_ref().is_some_and(|it| {
+            self.topics
+                .iter()
+                .any(|pattern| command::matches(pattern, it))
+        });
         let is_of_broker = what.brokers.iter().any(|id| self.brokers.contains(id));
         let is_by_user = origin.author.as_ref().is_some_and(|author| {
             let names = [Some(&*author.user), author.user.strip_prefix("User:")];

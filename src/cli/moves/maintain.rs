@@ -134,15 +134,14 @@ fn note_unchanged(session: &Session, ids: &[NodeId], wants_maintenance: bool) {
         .iter()
         .all(|id| requests.maintains(*id) == wants_maintenance)
     {
+        let subject = format!(
+            "{} {}",
+            brokers(ids),
+            if ids.len() == 1 { "is" } else { "are" }
+        );
         session.tell(match wants_maintenance {
-            true => format!(
-                "The maintenance of {} has begun earlier, so no setting was changed.",
-                brokers(ids)
-            ),
-            false => format!(
-                "There is no maintenance of {}, so no setting was changed.",
-                brokers(ids)
-            ),
+            true => format!("No setting was changed: {subject} already in maintenance."),
+            false => format!("No setting was changed: {subject} not in maintenance."),
         });
     }
 }

@@ -57,9 +57,14 @@ fn watch(cluster: &Cluster, began: Instant, limit: Duration) -> Verdict {
 
 fn check(cluster: &Cluster, limit: Duration) -> Verdict {
     let report = || -> Result<Report, NoReport> {
-        // By default, the second try outlasts the five seconds that a dead name server costs.
         let first = ask(cluster, voter_timeout(limit))?;
-        let report = complete(first, cluster, Some(limit * 2 / 3))?;
+        let second_timeout = match first.voters.iter().any(|it| it.slow_lookup) {
+            // By default, this outlasts the five seconds that a dead name server costs.
+            true => limit * 2 / 3,
+            // A voter that hangs uses it up, and the check must still end in time.
+            false => limit / 2,
+        };
+        let report = complete(first, cluster, Some(second_timeout))?;
         check_guess(cluster, &report)?;
         Ok(report)
     };

@@ -144,15 +144,6 @@ impl Connector {
         Connector::with(security.tls.map(Ok), security.login.map(Ok), timeout)
     }
 
-    /// Returns a connector with what a running node uses for its peers.
-    pub(crate) fn of_running_node(
-        tls: Option<Arc<ClientConfig>>,
-        login: Option<Arc<Login>>,
-        timeout: Duration,
-    ) -> Connector {
-        Connector::new_secured(tls.map(Ok), login.map(Ok), timeout)
-    }
-
     fn with(
         tls: Option<Result<Tls, String>>,
         login: Option<Result<Login, String>>,
@@ -164,7 +155,7 @@ impl Connector {
         Connector::new_secured(tls, login, timeout)
     }
 
-    fn new_secured(
+    pub(crate) fn new_secured(
         tls: Option<Result<Arc<ClientConfig>, String>>,
         login: Option<Result<Arc<Login>, String>>,
         timeout: Duration,

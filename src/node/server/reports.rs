@@ -13,10 +13,7 @@ use tokio::{
 };
 
 use super::security::Tls;
-use crate::{
-    client::connection::Connector,
-    status::{RESPONSE_TIMEOUT, Report, Reporter, Verdict},
-};
+use crate::status::{RESPONSE_TIMEOUT, Report, Reporter};
 
 /// How long a report is cached. The other controllers get one query in this time, however many clients ask.
 pub(super) const MAX_AGE: Duration = Duration::from_secs(1);
@@ -67,8 +64,8 @@ impl Reports {
         let task = spawn_blocking(move || {
             let (began, timeout) = (Instant::now(), *next_timeout);
             let tls = reports.tls.as_ref().map(|it| it.client_config());
-            let connector = Connector::of_running_node(tls, reports.login.clone(), timeout);
-            let report = Arc::new(reports.reporter.report(&connector));
+            let login = reports.login.clone();
+            let report = Arc::new(reports.reporter.report_as_node(tls, login, timeout));
             let hears_leader = report
                 .node
                 .as_ref()
@@ -84,11 +81,10 @@ impl Reports {
         task.await
     }
 
-    /// Returns the verdict for a scrape. A voter that hangs delays the report, but not the scrape.
-    pub(super) async fn verdict(self: &Arc<Self>) -> Verdict {
+    /// Returns the report for a scrape. A voter that hangs delays the report, but not the scrape.
+    pub(super) async fn recent(self: &Arc<Self>) -> Option<Arc<Report>> {
         let _may_be_late = timeout(SCRAPE_WAIT, self.current()).await;
-        let report = self.newer_than(MAX_VERDICT_AGE);
-        report.map_or_else(Verdict::unknown, |it| it.verdict.clone())
+        self.newer_than(MAX_VERDICT_AGE)
     }
 
     fn newer_than(&self, age: Duration) -> Option<Arc<Report>> {

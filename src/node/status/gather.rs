@@ -3,6 +3,7 @@
 use std::{
     env, io,
     path::{self, Path, PathBuf},
+    sync::Arc,
     thread,
     time::Duration,
 };
@@ -10,6 +11,8 @@ use std::{
 use kraftd_base::words::{joined, shell_word};
 use kraftd_metadata::health::Health;
 use kraftd_protocol::{NodeId, Offset, Uuid};
+use kraftd_security::sasl::Login;
+use rustls::ClientConfig;
 
 use super::{
     ADDRESS_VARIABLE, Finding, Verdict,
@@ -75,6 +78,16 @@ impl Reporter {
             );
         }
         report.judged()
+    }
+
+    /// Makes the report with what a running node uses for its peers.
+    pub(crate) fn report_as_node(
+        &self,
+        tls: Option<Arc<ClientConfig>>,
+        login: Option<Arc<Login>>,
+        timeout: Duration,
+    ) -> Report {
+        self.report(&Connector::new_secured(tls.map(Ok), login.map(Ok), timeout))
     }
 
     /// Returns the voters of a dynamic quorum. The local node names them, or else the leader, the log on the disk, or

@@ -55,10 +55,7 @@ fn the_history_selects_by_user_and_by_kind() {
     create(&cluster, "orders", &[&[101]], "1");
     set_retention(&cluster, "orders", "1000");
     let kinds = |options: &str| {
-        let output = local(
-            &cluster,
-            &format!("history --json --topic orders {options}"),
-        );
+        let output = local(&cluster, &format!("history --json --topic ord* {options}"));
         fields(&output, "changes", &["kind"])
     };
     let both = json!([["topicCreated"], ["setting"]]);

@@ -8,9 +8,10 @@ use std::{
 };
 
 use kraftd::words::joined;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use testing::{
-    cluster::{Cluster, Kind, Settings},
+    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings},
     limit::RunInTime,
     monitors::scrape,
     requests,
@@ -111,6 +112,20 @@ fn all_views_count_by_the_same_minimum() {
             series.iter().all(|it| metrics.contains(it))
         });
     }
+}
+
+/// The first try finds no leader, and the second waits for the old one again.
+#[test]
+fn a_monitor_finds_the_successor_of_a_leader_that_hangs() {
+    let (mut cluster, _) = start(3, &[]);
+    says(&local(&cluster, "status --wait"), 0, "3 of 3 voters");
+    let leader = cluster.wait_for_leader(ELECTION_TIMEOUT).index;
+    let mut monitor = kraftd(&["status", "--monitor", "--timeout", "12s"]);
+    monitor.arg(cluster.controllers[(leader + 1) % 3].properties());
+
+    cluster.controllers[leader].process().signal(Signal::STOP);
+    let output = monitor.output_in_time().expect("runs");
+    says(&output, 1, "WARNING: [controllers-");
 }
 
 /// These controllers accept connections, and never answer.

@@ -100,14 +100,20 @@ impl Stage {
         );
         let metrics = self
             .shell
-            .run(host, &(get("metrics") + " | grep ^kraftd_verdict"))
+            .run(
+                host,
+                &(get("metrics") + " | grep -e ^kraftd_verdict -e ^kraftd_voters_unavailable"),
+            )
             .stdout;
 
         let of_command = Verdict::of(report);
-        (of_page == of_command && metrics.starts_with(&series))
+        let voters = report["voters"].as_array().map_or(0, Vec::len) as u64;
+        let lost = voters - report["usable"].as_u64().unwrap_or_default();
+        let counts_them = metrics.contains(&format!("kraftd_voters_unavailable {lost}"));
+        (of_page == of_command && metrics.starts_with(&series) && counts_them)
             .then_some(())
             .ok_or(format!(
-                "the command: {of_command:?}, the page: {of_page:?}, the metric: {metrics}"
+                "the command: {of_command:?} and {lost} voters lost, the page: {of_page:?}, the metric: {metrics}"
             ))
     }
 

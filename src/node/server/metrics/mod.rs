@@ -112,7 +112,7 @@ impl Source {
 
     async fn scrape(&self, scope: Scope) -> String {
         // The verdict comes first, so that the numbers are as new as possible.
-        let verdict = self.reports.verdict().await;
+        let report = self.reports.recent().await;
         let numbers = self.numbers().await;
         let mut metrics = kafka::metrics(self, &numbers);
         metrics.retain(|it| scope == Scope::Node || it.is_of_quorum());
@@ -122,7 +122,7 @@ impl Source {
             None => Series::default(),
         });
         dialects::add(&mut text, self.dialect, &metrics);
-        own::add_verdict(&mut text, &verdict);
+        own::add_report(&mut text, report.as_deref());
         own::add(&mut text, self, &numbers);
         if scope == Scope::Node {
             own::add_process(&mut text, self.started_ms);

@@ -10,7 +10,7 @@ use super::{
     process::ProcessNumbers,
     text::{Text, Value},
 };
-use crate::status::{Code, Verdict};
+use crate::status::{Code, Report, Verdict};
 
 pub(super) fn add(text: &mut Text, source: &Source, numbers: &Numbers) {
     if let Some(measured) = &numbers.measured {
@@ -23,13 +23,22 @@ pub(super) fn add(text: &mut Text, source: &Source, numbers: &Numbers) {
     add_certificates(text, source);
 }
 
-pub(super) fn add_verdict(text: &mut Text, verdict: &Verdict) {
+pub(super) fn add_report(text: &mut Text, report: Option<&Report>) {
+    let verdict = report.map_or_else(Verdict::unknown, |it| it.verdict.clone());
     text.gauge(
         "kraftd_verdict",
         "The verdict of kraftd status: 0 healthy, 1 warning, 2 critical, 3 unknown. The code names the finding that decides it.",
         &[("code", verdict.code.map_or("", Code::name)), ("level", verdict.level.name())],
         verdict.level.exit_code().into(),
     );
+    if let Some(report) = report {
+        text.gauge(
+            "kraftd_voters_unavailable",
+            "Voters that do not respond to this controller, or cannot vote.",
+            &[],
+            (report.voters.len() - report.usable) as f64,
+        );
+    }
 }
 
 /// Adds the partitions in trouble. With Java, only running brokers count them, and only those that they lead.

@@ -43,7 +43,13 @@ pub(super) fn add_ways(
         plural(ids, "a broker", "brokers, each"),
         counted(remaining, "broker")
     ));
-    let lower = Step::new("Give these topics fewer replicas. They then survive fewer failures.");
+    let mut lower =
+        Step::new("Give these topics fewer replicas. They then survive fewer failures.");
+    if remaining > 1 {
+        lower.action += &format!(
+            " Unless their min.insync.replicas is below {remaining}, each restart of a broker stops their producers."
+        );
+    }
     let options = format!(
         "--topic {} --replication-factor {remaining}",
         shell_word(joined(topics))
@@ -71,8 +77,10 @@ pub(super) fn is_reassigned_to(ids: &[NodeId], health: &Health) -> bool {
 
 pub(super) fn cancel_reassignments(ids: &[NodeId], commands: &Commands) -> Step {
     let list = format!("partition list --reassigning --broker {}", joined(ids));
-    Step::new("Cancel these reassignments with the tool that has begun them.")
-        .run(commands.kraftd(&list))
+    Step::new(
+        "Cancel these reassignments with the tool that has begun them. This command lists them.",
+    )
+    .run(commands.kraftd(&list))
 }
 
 fn removal(ids: &[NodeId], health: &Health, commands: &Commands) -> Vec<Step> {

@@ -146,3 +146,19 @@ tests:
   promql_expr_test:
   - <<: *firing
     exp_samples: [{labels: '{alertname="KraftdUnknown", job="sick"}', value: 1}]
+# Only the file of a standby has min.insync.replicas.
+- interval: 1m
+  input_series:
+  - {series: 'kraftd_verdict{job="sick", instance="1", level="warning", code="brokers-down"}', values: 1x30}
+  - {series: 'kraftd_verdict{job="sick", instance="2", level="critical", code="brokers-down"}', values: 2x30}
+  - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="sick", instance="1"}', values: 1x30}
+  promql_expr_test:
+  - <<: *firing
+    exp_samples: [{labels: '{alertname="KraftdCritical", job="sick"}', value: 1}]
+- interval: 1m
+  input_series:
+  - {series: 'kraftd_voters_unavailable{job="sick"}', values: 0x19 1x10}
+  - {series: 'kraftd_voters_unavailable{job="well"}', values: 0x27 1x2}
+  promql_expr_test:
+  - <<: *firing
+    exp_samples: [{labels: '{alertname="KraftdVoterLost", job="sick"}', value: 1}]
