@@ -4,11 +4,12 @@ groups:
 - name: kraftd
   rules:
   # These three follow the verdict of `kraftd status`. A controller that is cut off sees no leader, so the active one
-  # can overrule it. On brokers, no controller is overruled: its file may be the only one with min.insync.replicas.
+  # can overrule it. But a finding about missing replicas counts from any controller, because their files may differ in
+  # min.insync.replicas.
   - alert: KraftdCritical
     expr: |
       count by (job, namespace, cluster, strimzi_io_cluster) (
-        kraftd_verdict{level="critical", code="brokers-down"}
+        kraftd_verdict{level="critical", code=~"brokers-down|broker-disk-missing|replicas-out-of-sync"}
         or kraftd_verdict{level="critical"} unless on (job, namespace, cluster, strimzi_io_cluster) (
           kraftd_verdict{level=~"healthy|warning"}
           and ignoring (code, level) kafka_controller_kafkacontroller_activecontrollercount == 1

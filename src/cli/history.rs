@@ -127,11 +127,6 @@ pub fn run(arguments: &Arguments) -> Outcome {
             }
         })
     })?;
-    if !arguments.users.is_empty() {
-        complain!(
-            "Each controller knows the users of different changes, so run this on the host of each."
-        );
-    }
     let since = known.since_ms.and_then(output::time).unwrap_or_default();
     match known.source {
         _ if since.is_empty() => {}
@@ -141,7 +136,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
         ),
         _ => complain!(
             "The history of this controller goes back to {since}. If it is stopped, later changes are missing. \
-             Users are shown only for changes that were made while it was active."
+             A controller records users only while it is active, so the other controllers may know more of them."
         ),
     }
     Ok(())

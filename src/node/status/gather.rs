@@ -276,7 +276,9 @@ impl Report {
     /// Completes a report that lacks current metadata. If there is a leader, `copy` gets it, and may copy its metadata.
     pub fn with_metadata(mut self, copy: impl FnOnce(&VoterReport) -> Option<Health>) -> Report {
         let leader = self.leading_voter().filter(|_| self.is_committing());
-        self.metadata = leader.and_then(copy).or(self.metadata);
+        if let Some(copied) = leader.and_then(copy) {
+            (self.metadata, self.has_copied_metadata) = (Some(copied), true);
+        }
         self.judged()
     }
 }

@@ -97,6 +97,7 @@ impl Report {
             login_option: String::new(),
             has_address_variable: false,
             bootstrap_servers: Vec::new(),
+            has_copied_metadata: false,
             metadata_error: None,
             now_ms: now_ms(),
             file: "the configuration of the controllers".to_owned(),
@@ -448,6 +449,7 @@ fn now_ms() -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use kraftd_metadata::health::Health;
     use kraftd_protocol::Epoch;
     use serde_json::json;
 
@@ -611,6 +613,28 @@ No leader can be elected"
             (verdict.level, verdict.code),
             (Level::Critical, Some(Code::NoLeader))
         );
+    }
+
+    /// The brokers may have returned since this node has last caught up.
+    #[test]
+    fn the_metadata_of_a_node_that_is_behind_proves_no_outage() {
+        let level = |since_ms: i64| {
+            let mut report = stalled(1, Some(NOW_MS));
+            let leader = report.leader.as_mut().expect("a leader");
+            (leader.stalled_ms, leader.high_watermark) = (None, Some(Offset(9)));
+            report.node.as_mut().expect("a node").node_id = NodeId(2);
+            report.node_id = Some(NodeId(2));
+            let at_ms = report.leader_now_ms() - since_ms;
+            let replica = &mut report.voters[1].replica;
+            (replica.lag, replica.last_caught_up_ms) = (Some(3), Some(at_ms));
+            let mut health = Health::default();
+            let owners = [NodeId(101), NodeId(102)].into();
+            health.shared_addresses = [("kafka:9092".to_owned(), owners)].into();
+            report.metadata = Some(health);
+            report.judged().verdict.level
+        };
+        let levels = [100, 60_000].map(level);
+        assert_eq!(levels, [Level::Critical, Level::Unknown]);
     }
 
     #[test]

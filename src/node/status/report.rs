@@ -20,6 +20,8 @@ use crate::{client::connection::RequestError, config::listeners::host_port, tran
 
 /// A quorum is stalled if records wait, and it has committed none for this long.
 pub(crate) const STALLED_COMMIT_MS: u64 = 2_000;
+/// A replica that was caught up within this time is not reported as lagging.
+pub(super) const MAX_LAG_MS: i64 = 5000;
 
 /// The state of a quorum and its problems. Times are milliseconds since 1970.
 #[derive(Serialize)]
@@ -85,6 +87,9 @@ pub struct Report {
     /// The file's `controller.quorum.bootstrap.servers`.
     #[serde(skip)]
     pub(super) bootstrap_servers: Vec<BootstrapServer>,
+    /// Whether the metadata is a copy of the leader's.
+    #[serde(skip)]
+    pub(super) has_copied_metadata: bool,
     /// Why the command could not copy the metadata.
     #[serde(skip)]
     pub(super) metadata_error: Option<String>,
@@ -382,7 +387,17 @@ impl Report {
     /// Whether the local node has told its metadata, and follows the quorum.
     pub fn has_current_metadata(&self) -> bool {
         let is_current = |it: &NodeStatus| it.quorum.hears_leader && !it.must_not_vote();
-        self.metadata.is_some() && self.node.as_ref().is_some_and(is_current)
+        let replicas = self.voters.iter().map(|it| &it.replica);
+        let mut replicas = replicas.chain(&self.observers);
+        self.metadata.is_some()
+            && self.node.as_ref().is_some_and(is_current)
+            && !replicas.any(|it| Some(it.id) == self.node_id && self.is_behind(it))
+    }
+
+    /// Whether this replica has lacked records of the leader for a while.
+    pub(super) fn is_behind(&self, replica: &ReplicaReport) -> bool {
+        let is_old = |at_ms| self.leader_now_ms() - at_ms >= MAX_LAG_MS;
+        replica.lag > Some(0) && replica.last_caught_up_ms.is_none_or(is_old)
     }
 
     /// Whether this controller runs from the file of the report, on this host.

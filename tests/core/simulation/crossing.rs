@@ -55,6 +55,7 @@ pub enum Input {
     Resume,
     Status,
     Measure,
+    Metadata,
     Journal,
     Shutdown,
     Timeout,
@@ -196,6 +197,7 @@ impl Input {
             Resume,
             Status,
             Measure,
+            Metadata,
             Journal,
             Shutdown,
             Timeout,
@@ -312,6 +314,10 @@ impl World {
         match self.rng.random_range(0..20) {
             0 => self.give(id, life, Input::Status, |core, now| {
                 drop((core.raft().status(), core.controller_mut().health(now)));
+            }),
+            // Another draw would change the runs of all known seeds.
+            1 if now.0.is_multiple_of(2) => self.give(id, life, Input::Metadata, |core, _| {
+                drop(core.controller_mut().stable_state().shares());
             }),
             1 => self.give(id, life, Input::Measure, |core, now| {
                 drop(core.controller_mut().measurements(now));

@@ -107,13 +107,12 @@ impl Stage {
             .stdout;
 
         let of_command = Verdict::of(report);
-        let voters = report["voters"].as_array().map_or(0, Vec::len) as u64;
-        let lost = voters - report["usable"].as_u64().unwrap_or_default();
-        let counts_them = metrics.contains(&format!("kraftd_voters_unavailable {lost}"));
+        let lost = lost_voters(report).map(|it| format!("kraftd_voters_unavailable {it}"));
+        let counts_them = metrics.lines().nth(1) == lost.as_deref();
         (of_page == of_command && metrics.starts_with(&series) && counts_them)
             .then_some(())
             .ok_or(format!(
-                "the command: {of_command:?} and {lost} voters lost, the page: {of_page:?}, the metric: {metrics}"
+                "the command: {of_command:?} and {lost:?}, the page: {of_page:?}, the metric: {metrics}"
             ))
     }
 
@@ -139,4 +138,16 @@ impl Verdict {
         );
         verdict
     }
+}
+
+/// Returns `None` if the node of the report is no voter.
+fn lost_voters(report: &Value) -> Option<u64> {
+    let voters = report["voters"].as_array()?;
+    let findings = report["findings"].as_array()?.iter();
+    let behind = findings.filter(|it| it["code"] == "voter-behind").count();
+    let lost = (voters.len() + behind) as u64 - report["usable"].as_u64()?;
+    voters
+        .iter()
+        .any(|it| it["id"] == report["nodeId"])
+        .then_some(lost)
 }

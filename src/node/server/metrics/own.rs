@@ -31,12 +31,18 @@ pub(super) fn add_report(text: &mut Text, report: Option<&Report>) {
         &[("code", verdict.code.map_or("", Code::name)), ("level", verdict.level.name())],
         verdict.level.exit_code().into(),
     );
-    if let Some(report) = report {
+    // An observer that is cut off would count all voters.
+    let is_voter = |report: &&Report| report.voters.iter().any(|it| Some(it.id) == report.node_id);
+    if let Some(report) = report.filter(is_voter) {
+        let behind = report
+            .findings
+            .iter()
+            .filter(|it| it.code == Code::VoterBehind);
         text.gauge(
             "kraftd_voters_unavailable",
-            "Voters that do not respond to this controller, or cannot vote.",
+            "Voters that do not respond to this voter, cannot vote, or are behind the leader.",
             &[],
-            (report.voters.len() - report.usable) as f64,
+            (report.voters.len() - report.usable + behind.count()) as f64,
         );
     }
 }

@@ -95,7 +95,7 @@ impl Finding {
     pub(super) fn postpone(&mut self) {
         self.level = self.level.min(Level::Unknown);
         self.steps = vec![Step::new(
-            "Wait until the quorum has a leader, and ask again. Until then, this finding may be out of date.",
+            "This finding may be out of date. Ask again when the quorum has a leader, and its controllers have caught up.",
         )];
         self.remedy = remedy(self.code, &self.steps);
     }

@@ -145,7 +145,8 @@ fn add_brokers(found: &mut Vec<Finding>, report: &Report, commands: &Commands) {
     }
     found.extend(clients::shared_addresses(health));
     brokers::add_findings(found, health, &refused, commands);
-    if !report.is_committing() {
+    let is_current = report.has_copied_metadata || report.has_current_metadata();
+    if !(report.is_committing() && is_current) {
         found[first..].iter_mut().for_each(Finding::postpone);
     }
 }

@@ -78,7 +78,7 @@ pub(super) fn is_reassigned_to(ids: &[NodeId], health: &Health) -> bool {
 pub(super) fn cancel_reassignments(ids: &[NodeId], commands: &Commands) -> Step {
     let list = format!("partition list --reassigning --broker {}", joined(ids));
     Step::new(
-        "Cancel these reassignments with the tool that has begun them. This command lists them.",
+        "Cancel these reassignments with the tool that started them. This command lists them.",
     )
     .run(commands.kraftd(&list))
 }

@@ -7,11 +7,9 @@ use kraftd_raft::{Recovery, StandingStatus};
 use super::{Code, Commands, Finding, Step, named};
 use crate::{
     log::adopted,
-    status::{NodeStatus, Report, VoterReport, text::ago},
+    status::{NodeStatus, Report, VoterReport, report::MAX_LAG_MS, text::ago},
 };
 
-/// A replica that was caught up within this time is not reported as lagging.
-const MAX_LAG_MS: i64 = 5000;
 const PRINTS_THE_COMMANDS: &str = "It prints the commands with the file of that controller.";
 
 /// Whether the node of a voter is another replica now. In a dynamic quorum, a node that loses records becomes one.
@@ -222,10 +220,12 @@ fn stale_epoch(voter: &VoterReport, report: &Report) -> Option<String> {
 }
 
 fn lagging(voter: &VoterReport, report: &Report) -> Option<String> {
-    let lag = voter.replica.lag.filter(|lag| *lag > 0)?;
+    let lag = voter
+        .replica
+        .lag
+        .filter(|_| report.is_behind(&voter.replica))?;
     let now_ms = report.leader_now_ms();
     let since = match voter.replica.last_caught_up_ms {
-        Some(at) if now_ms - at < MAX_LAG_MS => return None,
         Some(at) => format!("was last caught up {}", ago(now_ms, at)),
         None => "has not caught up with this leader yet".to_owned(),
     };

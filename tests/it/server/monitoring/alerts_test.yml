@@ -149,8 +149,8 @@ tests:
 # Only the file of a standby has min.insync.replicas.
 - interval: 1m
   input_series:
-  - {series: 'kraftd_verdict{job="sick", instance="1", level="warning", code="brokers-down"}', values: 1x30}
-  - {series: 'kraftd_verdict{job="sick", instance="2", level="critical", code="brokers-down"}', values: 2x30}
+  - {series: 'kraftd_verdict{job="sick", instance="1", level="warning", code="replicas-out-of-sync"}', values: 1x30}
+  - {series: 'kraftd_verdict{job="sick", instance="2", level="critical", code="replicas-out-of-sync"}', values: 2x30}
   - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="sick", instance="1"}', values: 1x30}
   promql_expr_test:
   - <<: *firing
