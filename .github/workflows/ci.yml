@@ -27,4 +27,5 @@ jobs:
         with:
           go-version-file: .go-version
           cache: false
+      - uses: ./.github/actions/cache
       - run: .ci/run

@@ -35,6 +35,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - uses: ./.github/actions/cache
       - run: scripts/test-long.sh ${{ matrix.parts }}
       - uses: actions/upload-artifact@v4
         if: failure()
@@ -49,6 +50,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/cache
       - run: docker run --rm -v "$PWD:$PWD" -w "$PWD" rust:bookworm sh -c 'git config --global --add safe.directory "$PWD" && scripts/package.sh image'
       - run: scripts/try-image.sh
       - run: scripts/try-compose.sh
@@ -65,4 +67,5 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-java@v4
         with: {distribution: temurin, java-version: 25}
+      - uses: ./.github/actions/cache
       - run: scripts/compare-release.sh

@@ -5,6 +5,7 @@ on:
 permissions:
   contents: read
 jobs:
+  # It uses no cache, so that a release contains nothing from an earlier run.
   package:
     runs-on: ubuntu-latest
     timeout-minutes: 90
