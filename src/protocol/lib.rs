@@ -28,6 +28,7 @@ pub mod ids;
 pub mod json;
 pub mod messages;
 pub mod node_remarks;
+pub mod own_tags;
 pub mod program;
 pub mod quorum_answer;
 pub mod record_batch;

@@ -16,9 +16,10 @@ use kraftd_protocol::{
         },
         unregister_broker::UnregisterBrokerRequest,
     },
+    own_tags,
     record_batch::RecordBatch,
 };
-use kraftd_raft::{CLUSTER_ID_TAG, Claim};
+use kraftd_raft::Claim;
 
 use super::{
     connection::{Client, Connector, RequestError},
@@ -167,37 +168,52 @@ impl RemoteLog {
     }
 
     /// Moves to the oldest record of the leader, and returns the snapshot before it.
-    ///
-    /// A leader names only its newest snapshot. But it tells where its log begins, and answers a Fetch beyond the end
-    /// of an epoch with the latest epoch up to that one. So the first epoch is found by stepping back.
     pub fn seek_oldest(&mut self) -> Result<Option<OffsetAndEpoch>, RequestError> {
-        let Some(newest) = self.seek_newest()? else {
-            return Ok(None);
-        };
-        let mut first = newest.epoch;
-        let start = loop {
+        let mut missing = None;
+        while let Some(newest) = self.seek_newest()? {
+            let start = self.log_start(newest.epoch)?;
+            if missing == Some(start) {
+                return Ok(Some(newest));
+            }
+            // A Fetch at offset 0 gets the newest snapshot. The record there is a LeaderChange, which the state does
+            // not need.
+            self.at = OffsetAndEpoch {
+                offset: start.offset.max(Offset(1)),
+                ..start
+            };
+            if start.offset <= Offset(0) {
+                return Ok(None);
+            }
+            if self.snapshot_size(start).is_ok() {
+                return Ok(Some(start));
+            }
+            // The leader may have deleted that snapshot just now. Its log then begins at the next one.
+            missing = Some(start);
+        }
+        Ok(None)
+    }
+
+    /// Returns where the leader's log begins. `first` is any epoch that it has.
+    ///
+    /// A leader names only its newest snapshot. But it tells the first offset of its log, and answers a Fetch beyond
+    /// the end of an epoch with the latest epoch up to that one. So the first epoch is found by stepping back.
+    fn log_start(&mut self, mut first: Epoch) -> Result<OffsetAndEpoch, RequestError> {
+        loop {
             let beyond = OffsetAndEpoch {
                 offset: Offset(i64::MAX),
                 epoch: Epoch((first.0 - 1).max(0)),
             };
             let answer = first_partition(fetch(&mut self.client, self.epoch, beyond)?)?;
             check_error(answer.error_code)?;
+
             let earlier = answer.diverging_epoch;
             if earlier.end_offset <= Offset(0) || earlier.epoch >= first {
-                break answer.log_start_offset;
+                return Ok(OffsetAndEpoch {
+                    offset: answer.log_start_offset,
+                    epoch: first,
+                });
             }
             first = earlier.epoch;
-        };
-        // A Fetch at offset 0 gets the newest snapshot. The record there is a LeaderChange, which the state does not
-        // need.
-        self.at = OffsetAndEpoch {
-            offset: start.max(Offset(1)),
-            epoch: first,
-        };
-        let oldest = (start > Offset(0)).then_some(self.at);
-        match oldest.map_or(Ok(0), |id| self.snapshot_size(id)) {
-            Ok(_) => Ok(oldest),
-            Err(_deleted) => self.seek_newest(),
         }
     }
 
@@ -242,7 +258,7 @@ impl RemoteLog {
         };
         request.unknown_tagged_fields = empty.write();
         let response = self.client.call_up_to(request, FETCH_VERSION)?;
-        match response.unknown_tagged_fields.get(CLUSTER_ID_TAG) {
+        match response.unknown_tagged_fields.get(own_tags::CLUSTER_ID) {
             Some(id) => Ok(String::from_utf8_lossy(id).into_owned()),
             None => Ok(probe::describe_cluster(&mut self.client)?.cluster_id),
         }

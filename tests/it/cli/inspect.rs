@@ -469,10 +469,9 @@ fn the_history_of_a_controller_outlasts_its_log_and_its_process() {
         history(local).to_string().contains("topicDeleted")
     });
     assert_eq!(history(local), expected);
-    assert!(
-        !history(remote).to_string().contains("topicCreated"),
-        "the log still has it"
-    );
+    wait_until("the creation has left the log", || {
+        !history(remote).to_string().contains("topicCreated")
+    });
 }
 
 #[test]
@@ -506,9 +505,27 @@ fn the_history_by_address_begins_before_the_newest_snapshot() {
             cluster.write("padding", &letter.to_string().repeat(30_000));
         }
         cluster.write("padding", "");
+        // Otherwise the next topic could share a part of the log with these requests, and would be deleted with them.
+        wait_for_snapshot(&cluster);
     }
-    let said = remote(&cluster, "history --topic first");
-    assert!(said.stdout.is_empty() && said.status.success(), "{said:?}");
+    wait_until("the first topic has left the log", || {
+        let said = remote(&cluster, "history --topic first");
+        said.stdout.is_empty() && said.status.success()
+    });
+}
+
+/// Waits until a snapshot has all that is committed now. The controller writes snapshots in the background.
+fn wait_for_snapshot(cluster: &Cluster) {
+    let committed = cluster.wait_for_leader(ELECTION_TIMEOUT).high_watermark;
+    // The name of a snapshot begins with its end offset.
+    let wanted = format!("{:020}", committed.0);
+    wait_until("a snapshot", || {
+        let files = fs::read_dir(cluster.controllers[0].metadata_folder()).expect("the folder");
+        let mut names = files
+            .flatten()
+            .map(|it| it.file_name().display().to_string());
+        names.any(|name| name.ends_with(".checkpoint") && name >= wanted)
+    });
 }
 
 #[test]
