@@ -22,7 +22,7 @@ use crate::{
     support::{
         self, DEFAULT_JVM, Kind, Settings,
         cluster::{Cluster, Node},
-        requests,
+        processor_time, requests,
     },
     usage,
     world::World,
@@ -185,7 +185,7 @@ impl Fleet {
     pub fn kill_leader(&mut self) -> NodeId {
         let id = self.world.leader.get();
         let pid = self.pid(id);
-        self.past_processor_time += usage::processor_time(pid);
+        self.past_processor_time += processor_time(pid);
         self.controller(id).kill();
         id
     }
@@ -227,7 +227,7 @@ impl Fleet {
             .controllers
             .iter_mut()
             .map(|it| it.process().child().id());
-        self.past_processor_time + pids.map(usage::processor_time).sum::<Duration>()
+        self.past_processor_time + pids.map(processor_time).sum::<Duration>()
     }
 
     pub async fn wait_for(&self, what: &str, is_done: impl Fn(&State) -> bool) {

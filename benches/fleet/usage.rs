@@ -13,15 +13,6 @@ use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::support::{client::Client, peak_resident_kib, process::run_to_end};
 
-pub fn processor_time(pid: u32) -> Duration {
-    const TICK: Duration = Duration::from_millis(10);
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("a running process");
-    let user_and_system = stat.split(' ').skip(13).take(2);
-    user_and_system
-        .map(|ticks| TICK * ticks.parse::<u32>().expect("a number"))
-        .sum()
-}
-
 pub fn open_files(pid: u32) -> usize {
     fs::read_dir(format!("/proc/{pid}/fd"))
         .expect("a running process")

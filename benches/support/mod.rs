@@ -89,6 +89,15 @@ pub fn pause_at_random(range: Range<Duration>) {
     thread::sleep(UnwrapErr(SysRng).random_range(range));
 }
 
+pub fn processor_time(pid: u32) -> Duration {
+    const TICK: Duration = Duration::from_millis(10);
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("a running process");
+    let user_and_system = stat.split(' ').skip(13).take(2);
+    user_and_system
+        .map(|ticks| TICK * ticks.parse::<u32>().expect("a number"))
+        .sum()
+}
+
 pub fn resident_kib(pid: u32) -> u64 {
     status_number(pid, "VmRSS:").expect("a running process")
 }

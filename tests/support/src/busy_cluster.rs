@@ -32,20 +32,8 @@ impl BusyCluster {
     pub fn of(cluster: Cluster, producer: &[&str]) -> BusyCluster {
         let watcher = Watcher::start(&cluster);
         let [a, b, c] = [0, 1, 2].map(|index| cluster.brokers[index].id);
-        let orders = [
-            [a, b, c],
-            [b, c, a],
-            [c, a, b],
-            [a, c, b],
-            [b, a, c],
-            [c, b, a],
-        ];
-        let replicas: Vec<&[i32]> = orders
-            .iter()
-            .map(|it| &it[..])
-            .cycle()
-            .take(PARTITIONS)
-            .collect();
+        let assignments = assignments(&cluster);
+        let replicas: Vec<&[i32]> = assignments.iter().map(|it| &it[..]).collect();
         let topic = requests::assigned(TOPIC, &replicas);
         let topic = requests::configured(topic, &[("min.insync.replicas", Some("2"))]);
         let forgotten = requests::assigned("forgotten", &[&[a], &[b], &[c]]);
@@ -94,11 +82,15 @@ impl BusyCluster {
     /// Waits until all brokers are in all ISRs, gives them their preferred partitions, and forgets the clients' gaps.
     pub fn heal(&mut self) {
         self.watcher.until("full ISRs", is_in_sync);
+        self.elect_preferred_leaders();
+        self.gap();
+    }
+
+    pub fn elect_preferred_leaders(&self) {
         self.cluster
             .ask_leader(2, &requests::elect(PREFERRED, None), |_| {
                 is_balanced(&self.watcher.newest())
             });
-        self.gap();
     }
 
     /// Returns the longest gaps since the last call. It waits until the partitions have been served for a moment,
@@ -112,6 +104,20 @@ impl BusyCluster {
             group: first.group.max(second.group),
         }
     }
+}
+
+/// Returns the replicas of each partition of [`TOPIC`]. All orders of the three brokers are equally common.
+pub fn assignments(cluster: &Cluster) -> Vec<[i32; 3]> {
+    let [a, b, c] = [0, 1, 2].map(|index| cluster.brokers[index].id);
+    let orders = [
+        [a, b, c],
+        [b, c, a],
+        [c, a, b],
+        [a, c, b],
+        [b, a, c],
+        [c, b, a],
+    ];
+    orders.into_iter().cycle().take(PARTITIONS).collect()
 }
 
 pub fn create(cluster: &Cluster, topics: Vec<CreatableTopic>) {

@@ -107,6 +107,7 @@ pub struct Settings {
     pub format_arguments: Vec<String>,
     /// JVM options of Java controllers.
     pub controller_jvm: &'static [&'static str],
+    pub broker_jvm: &'static [&'static str],
     /// Returns the place of a node, given its id.
     pub place: fn(i32) -> Place,
     /// The folder that the cluster's temporary folder is created in.
@@ -130,6 +131,7 @@ impl Settings {
                 .map(str::to_owned)
                 .to_vec(),
             controller_jvm: SMALL_JVM,
+            broker_jvm: SMALL_JVM,
             place: Place::loopback,
             parent: env::temp_dir(),
         }
@@ -223,7 +225,13 @@ impl Cluster {
         let brokers: Vec<Node> = (101..)
             .zip(&settings.brokers)
             .map(|(id, release)| {
-                Node::new(folder.path(), id, Kind::Java(release), settings, SMALL_JVM)
+                Node::new(
+                    folder.path(),
+                    id,
+                    Kind::Java(release),
+                    settings,
+                    settings.broker_jvm,
+                )
             })
             .collect();
         let quorum = quorum_property(&controllers, settings.voters_in_log);
