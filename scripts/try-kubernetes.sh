@@ -5,7 +5,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 if [ -z "${KRAFTD_TEST_KUBECONFIG:-}" ]; then
-    echo "set KRAFTD_TEST_KUBECONFIG to the kubeconfig of a cluster for tests: see docs/TESTING.md#kubernetes" >&2
+    echo "set KRAFTD_TEST_KUBECONFIG to the kubeconfig of a cluster for tests: see tests/SUITES.md#kubernetes" >&2
     exit 2
 fi
 root=$PWD

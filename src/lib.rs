@@ -23,8 +23,8 @@ pub use kraftd_controller as controller;
 // A node surrounds the core with a disk, a network, a clock and threads.
 
 pub use kraftd_node::{
-    client, complain, config, console, driver, files, history, log, procfs, say, server, status,
-    transport,
+    client, complain, config, console, driver, files, history, installation, log, procfs, say,
+    server, status, transport,
 };
 
 // The tools are what operators do to nodes and clusters.

@@ -29,6 +29,7 @@ cp "$files"/docs/*.png "$files"/docs/*.svg "$docs"
 for page in "$files"/*.md "$files"/docs/*.md "$files"/tests/*.md; do
     sed -E 's#\]\((\.\./|docs/|tests/)+#](#g' "$page" >"$docs/${page##*/}"
 done
+sed -i 's|manual: docs/|manual: /usr/share/doc/kraftd/|' "$docs/examples/prometheus/alerts.yml"
 install -m 644 scripts/deb/copyright "$docs"
 cp -R "$files/NOTICE" "$files/licenses" "$docs"
 cat >"$docs/changelog.Debian" <<END

@@ -20,6 +20,15 @@ pub fn counted(number: impl Display, noun: &str) -> String {
     format!("{number} {noun}{ending}")
 }
 
+/// Returns the verb for a subject of this many things: `is` or `are`.
+pub fn is_or_are(count: impl Display) -> &'static str {
+    if count.to_string() == "1" {
+        "is"
+    } else {
+        "are"
+    }
+}
+
 /// Returns the items as a list in a sentence: `1`, `1 and 2`, `1, 2 and 3`, or `none`.
 pub fn listed(items: impl IntoIterator<Item = impl Display>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();

@@ -27,6 +27,7 @@ use kraftd::{
     },
     console::{complain, say},
     failure::{Outcome, exit_with, fail},
+    installation,
     machine::now_ms,
     protocol::features::MetadataVersion,
     protocol::program::KAFKA_RELEASE,
@@ -444,7 +445,7 @@ fn command_line(chosen_seed: Option<u64>) -> String {
     let words = env::args_os()
         .skip(2)
         .map(|word| shell_word(word.display()));
-    let start = ["kraftd chaos".to_owned()]
+    let start = [format!("{} chaos", installation::program())]
         .into_iter()
         .chain(chosen_seed.map(|it| format!("--seed {it}")));
     start.chain(words).collect::<Vec<_>>().join(" ")

@@ -129,7 +129,10 @@ pub fn run(arguments: &Arguments) -> Outcome {
     })?;
     let since = known.since_ms.and_then(output::time).unwrap_or_default();
     match known.source {
-        _ if since.is_empty() => {}
+        LOG if since.is_empty() => {}
+        _ if since.is_empty() => complain!(
+            "This controller has recorded no change yet. The other controllers may have a longer history."
+        ),
         LOG => complain!(
             "The leader's log goes back to {since}, and does not name users. On the host of a kraftd controller, \
              `kraftd history` also shows older changes and users."

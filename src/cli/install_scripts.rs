@@ -1,6 +1,9 @@
 //! `kraftd install-scripts DIR`: replaces scripts in a Kafka installation, so that Kafka's own commands format,
 //! start and stop controllers with kraftd. Kafka's original scripts are kept beside ours. They run the commands for
 //! brokers, and start controllers through the launcher (`launcher/installed.rs`). Only stop does without them.
+//!
+//! Kafka's stop script would stop a broker under its supervisor, would not wait, and would miss nodes that were started
+//! from another folder. The price: changes that an operator has made to that script have no effect.
 
 use std::{
     collections::BTreeMap,

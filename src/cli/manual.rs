@@ -34,7 +34,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
 fn write(dir: &Path) -> io::Result<()> {
     let pages = dir.join("man/man1");
     fs::create_dir_all(&pages)?;
-    clap_mangen::generate_to(super::Arguments::command(), &pages)?;
+    clap_mangen::generate_to(super::commands(), &pages)?;
     for (shell, folder) in COMPLETIONS {
         let folder = dir.join(folder);
         fs::create_dir_all(&folder)?;

@@ -11,6 +11,7 @@ mod config;
 mod container;
 mod dump;
 mod duration;
+mod examples;
 mod file_argument;
 mod history;
 mod import_zookeeper;
@@ -136,7 +137,7 @@ pub fn run() -> Outcome {
     if let Some(words) = launcher::words() {
         return launcher::run(&words);
     }
-    let matches = overview::grouped(Arguments::command()).try_get_matches();
+    let matches = overview::grouped(commands()).try_get_matches();
     match matches.and_then(|it| Arguments::from_arg_matches(&it)) {
         Ok(arguments) => perform(arguments),
         Err(error) if error.use_stderr() => {
@@ -151,6 +152,11 @@ pub fn run() -> Outcome {
             Ok(())
         }
     }
+}
+
+/// Returns all commands, with their examples.
+fn commands() -> clap::Command {
+    examples::added(Arguments::command())
 }
 
 /// Returns the value of an environment variable, unless it is empty. A file of variables may leave quotes or a line end

@@ -1,6 +1,7 @@
 //! The text of `kraftd --help`, which groups the commands by task.
 
 use clap::Command;
+use kraftd::installation;
 
 #[rustfmt::skip]
 const TASKS: [(&str, &[&str]); 7] = [
@@ -9,7 +10,7 @@ const TASKS: [(&str, &[&str]); 7] = [
     ("Inspect a cluster", &["status", "partition", "history", "dump"]),
     ("Maintain brokers", &["broker", "rebalance"]),
     ("Back up and recover", &["backup", "recover"]),
-    ("Move from Java", &["adopt", "import-zookeeper", "split", "install-scripts"]),
+    ("Move from ZooKeeper, or without the launcher", &["import-zookeeper", "install-scripts", "adopt", "split"]),
     ("Get help", &["manual"]),
 ];
 const NAME_WIDTH: usize = 18;
@@ -30,8 +31,16 @@ pub fn grouped(all: Command) -> Command {
         }
         list += "\n";
     }
+
+    let (launcher, manual) = (installation::launcher().display(), installation::page(""));
     let template = format!(
-        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{list}{style}Options:{style:#}\n{{options}}\n\n`kraftd help COMMAND` explains a command.\n"
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{list}\
+         {style}Switch from Java:{style:#}\n  \
+         The launcher runs a controller in the place of Java. Read MIGRATION.md in the\n  \
+         manual, and then restart one controller at a time with this variable:\n  \
+         JAVA_HOME={launcher}\n\n\
+         {style}Options:{style:#}\n{{options}}\n\n\
+         `kraftd help COMMAND` explains a command.\nThe manual is in {manual}\n"
     );
     all.help_template(template)
 }

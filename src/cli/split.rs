@@ -10,7 +10,7 @@ use kraftd::{
     config::{CheckedFile, Environment, Identity},
     console::{complain, say},
     failure::{Outcome, fail},
-    files,
+    files, installation,
     log::{kafka, meta_properties},
     supervisor::{
         layout::Layout,
@@ -94,11 +94,12 @@ pub fn run(arguments: &Arguments) -> Outcome {
         shell_word(controller.display()),
         shell_word(broker.display()),
     );
+    let kraftd = installation::program();
     say!(
         "\nFormat both with the cluster id that all nodes share, and start them:\n\
-         \x20 kraftd storage format -g -t CLUSTER_ID -r RELEASE -c {controller}\n\
-         \x20 kraftd storage format -g -t CLUSTER_ID -r RELEASE -c {broker}\n\
-         \x20 kraftd server {controller}\n\
+         \x20 {kraftd} storage format -g -t CLUSTER_ID -r RELEASE -c {controller}\n\
+         \x20 {kraftd} storage format -g -t CLUSTER_ID -r RELEASE -c {broker}\n\
+         \x20 {kraftd} server {controller}\n\
          \x20 KAFKA/bin/kafka-server-start.sh {broker}\n\
          KAFKA is the folder of Java's Kafka, 3.3 or later. RELEASE is that of your oldest broker, such as 3.9."
     );

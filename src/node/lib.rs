@@ -8,6 +8,8 @@ pub mod console;
 
 pub mod files;
 
+pub mod installation;
+
 pub mod procfs;
 
 pub mod log;

@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeId, messages::describe_quorum::DescribeQuorumResponse};
-
-/// Far above the tags that Kafka uses.
-const TAG: u32 = 10_004;
+use super::{NodeId, messages::describe_quorum::DescribeQuorumResponse, own_tags};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -71,12 +68,14 @@ pub struct SnapshotDownload {
 impl NodeRemarks {
     pub fn write(&self, response: &mut DescribeQuorumResponse) {
         let json = serde_json::json!(self).to_string();
-        response.unknown_tagged_fields.push(TAG, json.into());
+        response
+            .unknown_tagged_fields
+            .push(own_tags::NODE_REMARKS, json.into());
     }
 
     /// Returns no remarks if the node does not know the field.
     pub fn read(response: &DescribeQuorumResponse) -> NodeRemarks {
-        let json = response.unknown_tagged_fields.get(TAG);
+        let json = response.unknown_tagged_fields.get(own_tags::NODE_REMARKS);
         let remarks = json.and_then(|it| serde_json::from_slice(it).ok());
         remarks.unwrap_or_default()
     }

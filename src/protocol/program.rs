@@ -8,14 +8,13 @@ use serde::Serialize;
 use super::{
     features::{METADATA_VERSION, MetadataVersion},
     messages::{api_versions::ApiVersionsResponse, describe_quorum::DescribeQuorumResponse},
+    own_tags,
 };
 
 /// The release of Kafka that kraftd corresponds to. Tests and scripts take it from here. If a comment names one of
 /// Kafka's classes without a release, it means this one.
 pub const KAFKA_RELEASE: &str = "4.4.0";
 
-/// Far above the tags that Kafka uses.
-const TAG: u32 = 10_003;
 const MAX_VERSION_BYTES: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -31,12 +30,14 @@ impl Program {
     /// Adds the version of this program to a response.
     pub fn write(response: &mut DescribeQuorumResponse) {
         let version = env!("CARGO_PKG_VERSION");
-        response.unknown_tagged_fields.push(TAG, version.into());
+        response
+            .unknown_tagged_fields
+            .push(own_tags::PROGRAM, version.into());
     }
 
     /// Returns kraftd, if the response names its version.
     pub fn read(response: &DescribeQuorumResponse) -> Option<Program> {
-        let bytes = response.unknown_tagged_fields.get(TAG)?;
+        let bytes = response.unknown_tagged_fields.get(own_tags::PROGRAM)?;
         let is_sane = bytes.len() <= MAX_VERSION_BYTES && bytes.iter().all(u8::is_ascii_graphic);
         let version = is_sane.then(|| String::from_utf8_lossy(bytes).into_owned());
         Some(Program::Kraftd(version))

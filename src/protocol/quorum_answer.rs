@@ -35,6 +35,11 @@ pub struct NamedLeader {
     pub is_sender: bool,
 }
 
+/// Returns whether the response is of an API that every other node refuses.
+pub fn only_leaders_serve(response: &Response) -> bool {
+    matches!(response, Response::Fetch(_) | Response::FetchSnapshot(_))
+}
+
 /// Returns the leader that a response names, if there is one.
 pub fn named_leader(response: &Response) -> Option<NamedLeader> {
     let partition = QuorumResponse::of(response)?.partition?;
@@ -54,12 +59,11 @@ pub fn named_leader(response: &Response) -> Option<NamedLeader> {
         Response::FetchSnapshot(it) => address!(it),
         _ => None,
     };
-    let only_leaders_serve = matches!(response, Response::Fetch(_) | Response::FetchSnapshot(_));
     Some(NamedLeader {
         leader,
         epoch: partition.epoch,
         address,
-        is_sender: only_leaders_serve && partition.error.is_ok(),
+        is_sender: only_leaders_serve(response) && partition.error.is_ok(),
     })
 }
 

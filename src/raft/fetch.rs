@@ -23,16 +23,13 @@ use kraftd_protocol::{
         EpochEndOffset, FetchPartition, FetchRequest, FetchResponse, FetchTopic,
         FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData, SnapshotId,
     },
+    own_tags,
 };
 
 use super::{
     DiskJob, Effect, FetchPosition, Inbound, Raft, TOPIC, TOPIC_ID, Token, identity::Verdict,
     role::Role,
 };
-
-/// The tagged field in which a refused Fetch tells a command the cluster id. Kafka's DescribeCluster needs
-/// metadata.version 3.7, and the permission ALTER.
-pub const CLUSTER_ID_TAG: u32 = 10_006;
 
 /// The most bytes of records in one response, whatever the request allows: one batch of the largest size.
 const MAX_FETCH_BYTES: usize = 8 << 20;
@@ -136,7 +133,9 @@ impl Raft {
             let mut response = self.fetch_response(inbound, error, None);
             if inbound.has_claim && request.cluster_id.is_none() {
                 let id = self.options.cluster_id.clone().into();
-                response.unknown_tagged_fields.push(CLUSTER_ID_TAG, id);
+                response
+                    .unknown_tagged_fields
+                    .push(own_tags::CLUSTER_ID, id);
             }
             return self.reply(token, response);
         }

@@ -91,7 +91,6 @@ use amnesia::PeerEpochs;
 pub use amnesia::Recovery;
 pub use effect::{DiskJob, Effect, SnapshotRead};
 pub use epochs::{FetchPosition, LogStatus};
-pub use fetch::CLUSTER_ID_TAG;
 use identity::{Doubt, Message, Moved, Verdict, report::Reported};
 pub use identity::{
     claim::Claim,

@@ -3,6 +3,9 @@
 //! (RFC 5280).
 //!
 //! aws-lc-rs has no safe interface to it, so this crate has all the unsafe code of kraftd. No pointer outlives a call.
+//!
+//! The verifier of rustls is made for the public web. It refuses certificates of version 1, policies, and constraints
+//! on directory names, all of which Java accepts.
 
 use std::{
     ffi::{CStr, c_int, c_long, c_ulong},

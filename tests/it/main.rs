@@ -22,13 +22,14 @@ mod cli {
     mod scripting;
     mod selections;
     mod split;
-    pub mod start_stop;
+    pub mod start_script;
     mod status_causes;
     mod status_file;
     mod status_health;
     mod status_jq;
     mod status_restarts;
     mod status_verdict;
+    mod stop_script;
     mod storage_tool;
     mod systemd;
     mod zookeeper;

@@ -6,6 +6,7 @@ use std::{slice, time::Duration};
 use kraftd::{
     console::say,
     failure::{Outcome, fail},
+    installation,
     log::adopted::{Adoption, Stage},
 };
 
@@ -37,9 +38,10 @@ pub fn run(hosts: &[Host], timeout: Duration) -> Outcome {
         is_rolling |= verdict.one_at_a_time;
         if !verdict.manual_steps.is_empty() {
             return fail!(
-                "{}: {}\nThis command cannot do that, so no node was stopped. See \"Nodes with both roles\" in docs/MIGRATION.md.",
+                "{}: {}\nThis command cannot do that, so no node was stopped. See {}.",
                 host.name,
-                verdict.manual_steps.join("\n")
+                verdict.manual_steps.join("\n"),
+                installation::section("Adopt nodes with both roles", "ALTERNATIVES.md")
             );
         }
         for warning in &verdict.warnings {

@@ -1,5 +1,7 @@
 //! How the start script of `kraftd install-scripts` reaches the launcher: through Kafka's original script, so that all
 //! options in that script count.
+//!
+//! That leaves one way to take over a node. The price: the original script must not choose its own Java.
 
 use std::process::Command;
 

@@ -11,7 +11,7 @@ use kraftd::{
         topics::{Mark, TopicIdPartition},
     },
     protocol::NodeId,
-    words::{brokers, counted, joined},
+    words::{brokers, counted, is_or_are, joined},
 };
 use serde_json::json;
 
@@ -134,11 +134,7 @@ fn note_unchanged(session: &Session, ids: &[NodeId], wants_maintenance: bool) {
         .iter()
         .all(|id| requests.maintains(*id) == wants_maintenance)
     {
-        let subject = format!(
-            "{} {}",
-            brokers(ids),
-            if ids.len() == 1 { "is" } else { "are" }
-        );
+        let subject = format!("{} {}", brokers(ids), is_or_are(ids.len()));
         session.tell(match wants_maintenance {
             true => format!("No setting was changed: {subject} already in maintenance."),
             false => format!("No setting was changed: {subject} not in maintenance."),

@@ -16,6 +16,7 @@ use kraftd::{
     config::{HTTP_LISTENER, Voter},
     console::{self, complain, say},
     failure::{Outcome, exit_with, fail},
+    installation,
     log::{directory, meta_properties},
     properties,
     protocol::{NodeId, program::KAFKA_RELEASE},
@@ -105,7 +106,10 @@ async fn quickstart(arguments: &Arguments, site: &Site, nodes: &mut Nodes) -> Ou
     if arguments.stop_when_ready {
         return Ok(());
     }
-    say!("\nSee the state of the quorum: kraftd status");
+    say!(
+        "\nSee the state of the quorum: {} status",
+        installation::program()
+    );
     if let Some(pid) = directory::holder(&site.dir.join(format!("controller-{leader}"))) {
         say!(
             "Kill the leader: kill -9 {pid}. Another controller takes over at once, and the killed one is restarted."
@@ -273,9 +277,14 @@ impl Site {
         let file = self.dir.join("broker.properties");
         let (id, file) = (&self.cluster_id, shell_word(file.display()));
         say!("\nOr start a broker of Kafka {KAFKA_RELEASE} with the prepared file:");
-        say!("  kraftd storage format -t {id} -c {file}");
+        say!(
+            "  {} storage format -t {id} -c {file}",
+            installation::program()
+        );
         say!("  KAFKA/bin/kafka-server-start.sh {file}");
-        say!("(--with-kafka downloads Kafka with Maven and does this for you.)");
+        say!(
+            "KAFKA is the folder of that Kafka. --with-kafka downloads it, and does this for you."
+        );
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use kraftd::{
+    installation,
     log::{directory, lost_majority::Restarted},
     recover::Situation,
     words::{listed, shell_word},
@@ -37,7 +38,11 @@ pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> 
     if let Some(obstacle) = histories.iter().find_map(Situation::obstacle) {
         return format!("{found}\n{obstacle}.");
     }
-    let mut command = format!("kraftd recover {}", shell_word(arguments.file.display()));
+    let mut command = format!(
+        "{} recover {}",
+        installation::program(),
+        shell_word(arguments.file.display())
+    );
     for copy in &arguments.copies {
         command += &format!(" {}", shell_word(copy.display()));
     }
@@ -128,8 +133,8 @@ fn share_log(
         Some(offset) => adopt_others(situation, offset, ""),
         None => format!(
             "On each other controller, {MOVE_AWAY} Then run:\n     \
-             kraftd storage format -t {} -c FILE --ignore-formatted\n     \
-             kafka-server-start.sh -daemon FILE",
+             kraftd storage format -t {} -c FILE --ignore-formatted\n   \
+             Then start it.",
             situation.cluster_id().unwrap_or("CLUSTER_ID"),
         ),
     };
@@ -150,8 +155,8 @@ fn add_others(file: &Path, situation: &Situation, id_offset: Option<i32>) -> Str
         Some(offset) => adopt_others(situation, offset, " --no-initial-controllers"),
         None => format!(
             "On each, {MOVE_AWAY} Then run:\n     \
-             kraftd storage format -t {} -c FILE --ignore-formatted --no-initial-controllers\n     \
-             kafka-server-start.sh -daemon FILE\n     \
+             kraftd storage format -t {} -c FILE --ignore-formatted --no-initial-controllers\n   \
+             Start it, and run:\n     \
              kraftd voter add -c FILE",
             situation.cluster_id().unwrap_or("CLUSTER_ID"),
         ),
@@ -170,8 +175,8 @@ fn adopt_others(situation: &Situation, id_offset: i32, format_options: &str) -> 
     format!(
         "On each other node, move the folder __cluster_metadata-N away, if there is one, and keep it. Then run:\n     \
          kraftd storage format -t {} -c FILE --ignore-formatted{format_options}\n     \
-         kraftd adopt FILE --id-offset {id_offset}\n     \
-         kafka-server-start.sh -daemon FILE",
+         kraftd adopt FILE --id-offset {id_offset}\n   \
+         Then start it.",
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
     )
 }

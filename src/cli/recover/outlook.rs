@@ -3,6 +3,7 @@
 use kraftd::{
     config::login_of,
     driver::{RestoredAccounts, shared::Credentials},
+    installation,
     metadata::{
         configs::{ResourceType, UNCLEAN_LEADER_ELECTION_ENABLE},
         restore::{Listing, Plan},
@@ -74,8 +75,9 @@ pub fn missing_user(situation: &Situation) -> Option<String> {
     Credentials::committed(users).lack(&login).then(|| {
         format!(
             "\nWARNING: this node logs in as {}, but the recovered metadata lacks that user, or has another password.\n\
-             The controllers would refuse each other. Before you start them, follow \"SCRAM\" in docs/SECURITY.md.\n",
-            escaped(&login.name)
+             The controllers would refuse each other. Before you start them, follow {}.\n",
+            escaped(&login.name),
+            installation::section("SCRAM", "SECURITY.md")
         )
     })
 }

@@ -9,7 +9,7 @@ const WHOLE_CRATES: [&str; 5] = ["controller", "metadata", "protocol", "raft", "
 const CRATES: [(&str, &[&str]); 5] = [
     ("kraftd_base", &["keys", "meters", "properties", "stopping", "time", "words"]),
     ("kraftd_raft", &["stored"]),
-    ("kraftd_node", &["beans", "client", "config", "console", "driver", "files", "history", "log", "procfs", "server", "status", "transport"]),
+    ("kraftd_node", &["beans", "client", "config", "console", "driver", "files", "history", "installation", "log", "procfs", "server", "status", "transport"]),
     ("kraftd_tools", &["adopt", "chaos", "check", "failure", "first_voters", "inspect", "machine", "mounts", "plans", "recover", "supervisor", "voters", "zookeeper"]),
     ("kraftd", &["cli"]),
 ];

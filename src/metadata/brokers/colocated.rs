@@ -2,18 +2,20 @@
 //! response to DescribeQuorum. A controller adds it if the request [asks for crash detections](super::detection::ask).
 
 use kraftd_protocol::{
-    NodeId, messages::describe_quorum::DescribeQuorumResponse, schema::UnknownTaggedFields,
+    NodeId, messages::describe_quorum::DescribeQuorumResponse, own_tags,
+    schema::UnknownTaggedFields,
 };
 
-/// Far above the tags that Kafka uses.
-const TAG: u32 = 10_000;
-
 pub fn write(response: &mut DescribeQuorumResponse, broker: NodeId) {
-    response.unknown_tagged_fields =
-        UnknownTaggedFields::of(TAG, broker.0.to_be_bytes().to_vec().into());
+    response.unknown_tagged_fields = UnknownTaggedFields::of(
+        own_tags::COLOCATED_BROKER,
+        broker.0.to_be_bytes().to_vec().into(),
+    );
 }
 
 pub fn read(response: &DescribeQuorumResponse) -> Option<NodeId> {
-    let bytes = response.unknown_tagged_fields.get(TAG)?;
+    let bytes = response
+        .unknown_tagged_fields
+        .get(own_tags::COLOCATED_BROKER)?;
     Some(NodeId(i32::from_be_bytes(bytes[..].try_into().ok()?)))
 }

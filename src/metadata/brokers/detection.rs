@@ -7,12 +7,10 @@ use bytes::Bytes;
 use kraftd_protocol::{
     NodeId,
     messages::describe_quorum::{DescribeQuorumRequest, ResponsePartitionData},
+    own_tags,
     schema::UnknownTaggedFields,
 };
 use serde::{Deserialize, Serialize};
-
-/// Far above the tags that Kafka uses.
-const TAG: u32 = 10_000;
 
 /// An entry for each unfenced broker.
 pub type Detections = BTreeMap<NodeId, Detection>;
@@ -70,21 +68,28 @@ impl Detection {
 }
 
 pub fn ask(request: &mut DescribeQuorumRequest) {
-    request.unknown_tagged_fields = UnknownTaggedFields::of(TAG, Bytes::new());
+    request.unknown_tagged_fields =
+        UnknownTaggedFields::of(own_tags::CRASH_DETECTION, Bytes::new());
 }
 
 pub fn is_asked(request: &DescribeQuorumRequest) -> bool {
-    request.unknown_tagged_fields.get(TAG).is_some()
+    request
+        .unknown_tagged_fields
+        .get(own_tags::CRASH_DETECTION)
+        .is_some()
 }
 
 pub fn write(response: &mut ResponsePartitionData, detections: &Detections) {
     let json = serde_json::json!(detections).to_string();
-    response.unknown_tagged_fields = UnknownTaggedFields::of(TAG, json.into());
+    response.unknown_tagged_fields =
+        UnknownTaggedFields::of(own_tags::CRASH_DETECTION, json.into());
 }
 
 /// Returns no entries if the leader does not know the field.
 pub fn read(response: &ResponsePartitionData) -> Detections {
-    let json = response.unknown_tagged_fields.get(TAG);
+    let json = response
+        .unknown_tagged_fields
+        .get(own_tags::CRASH_DETECTION);
     json.and_then(|it| serde_json::from_slice(it).ok())
         .unwrap_or_default()
 }

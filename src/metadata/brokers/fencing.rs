@@ -3,6 +3,8 @@
 //!
 //! A broker that is fenced by mistake cuts its logs, and loses what it has acknowledged with `acks=1`. So the
 //! controller acts early only if it has no reason to suspect itself, and if the cluster can spare the broker.
+//!
+//! A dead broker leaves its ISRs only with its fencing, because Java's leaders keep waiting for an unfenced follower.
 
 use std::collections::BTreeSet;
 

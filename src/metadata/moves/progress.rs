@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use kraftd_base::words::{brokers, bytes, counted};
+use kraftd_base::words::{brokers, bytes, counted, is_or_are};
 use kraftd_protocol::NodeId;
 use serde::{Deserialize, Serialize};
 
@@ -107,7 +107,11 @@ impl State {
     /// Returns the brokers that are down, and for which the reassignments of other tools wait. It examines at most
     /// [`MAX_PARTITIONS`] partitions.
     pub(crate) fn awaited_by_reassignments(&self) -> BTreeSet<NodeId> {
-        let own = BTreeSet::from_iter(self.current_ledger().moves.iter().map(Begun::key));
+        self.awaited_beside(&self.current_ledger())
+    }
+
+    fn awaited_beside(&self, ledger: &Ledger) -> BTreeSet<NodeId> {
+        let own = BTreeSet::from_iter(ledger.moves.iter().map(Begun::key));
         let others = self.topics.reassigning().filter(|key| !own.contains(key));
         let partitions = self.topics.each(others.take(MAX_PARTITIONS));
         let awaited = partitions.flat_map(|(_, it)| it.awaited());
@@ -141,7 +145,7 @@ fn hindrances(state: &State, ledger: &Ledger) -> impl Iterator<Item = Hindrance>
             others > 0,
             Hindrance::OtherReassignments {
                 count: others,
-                awaited: state.awaited_by_reassignments(),
+                awaited: state.awaited_beside(ledger),
             },
         ),
         (
@@ -203,13 +207,8 @@ impl fmt::Display for Progress {
 
 impl Hindrance {
     pub fn what(&self) -> String {
-        let partitions = |count: &u64| {
-            format!(
-                "{} {}",
-                counted(count, "partition"),
-                if *count == 1 { "is" } else { "are" }
-            )
-        };
+        let partitions =
+            |count: &u64| format!("{} {}", counted(count, "partition"), is_or_are(count));
         match self {
             Hindrance::OfflinePartitions { count } => {
                 format!("{} offline, and cannot move.", partitions(count))
@@ -225,7 +224,7 @@ impl Hindrance {
                 }
             }
             Hindrance::UnreadyBrokers { brokers: ids } => {
-                let verb = if ids.len() == 1 { "is" } else { "are" };
+                let verb = is_or_are(ids.len());
                 format!(
                     "Moves wait for {}, which {verb} down or in maintenance.",
                     brokers(ids)

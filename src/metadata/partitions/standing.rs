@@ -5,6 +5,10 @@
 //! disk has failed, was replaced, or has only got another id. The broker may then report a log in another directory, a
 //! *replacement*. Nothing tells whether a replacement has all messages or none, so it ranks below every replica that
 //! has copied some.
+//!
+//! Kafka's records cannot say that a replica is a replacement. So the missing directory stays on record, and the active
+//! controller only notes the broker's report. A replacement leads only after that report, because a failed disk has no
+//! log to serve.
 
 use kraftd_protocol::{NodeId, Uuid};
 use smallvec::SmallVec;

@@ -6,6 +6,9 @@
 //! A broker also drops each folder that the metadata does not assign to it, and cuts the others to match their leaders.
 //! So if there are listings of the folders, they decide which topics exist, where their replicas are, and which one
 //! leads.
+//!
+//! The listings are made on the brokers' hosts, because a running broker would drop folders before a controller could
+//! ask for them.
 
 mod listing;
 mod replicas;

@@ -2,6 +2,9 @@
 //!
 //! [`file`](mod@file) reads the exporter's file, and [`rules`] turns beans into samples. [`series`] groups and names
 //! these as the user's release of the exporter does.
+//!
+//! kraftd applies the rules itself, because probes of readiness read these series, and must not depend on a JVM. The
+//! price: this module must follow the exporter's releases.
 
 pub(crate) mod file;
 mod object_name;

@@ -1,5 +1,13 @@
 //! Reads Secrets from the API server of Kubernetes, with the account of the pod. This stands in for Strimzi's
 //! `KubernetesSecretConfigProvider`. No error shows a part of an answer, because that may be a secret.
+//!
+//! In `${a:NAMESPACE/SECRET:KEY}`, the namespace is optional, and `KEY` is a glob. Several values are joined by line
+//! ends, or by `param.separator`.
+//!
+//! The node asks `KUBERNETES_SERVICE_HOST` with the pod's token, trusts only the pod's authority, and follows no
+//! redirect. `KUBERNETES_AUTH_SERVICEACCOUNT_TOKEN`, `KUBERNETES_CERTS_CA_FILE` and `KUBENAMESPACE` can name other
+//! files than those of the pod. `kraftd storage export` works without the API server, and `kraftd status` then shows
+//! what the local node knows.
 
 use std::{
     cell::RefCell,

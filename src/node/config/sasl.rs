@@ -18,7 +18,7 @@ use super::{
     java_options, oauth,
     values::Values,
 };
-use crate::files;
+use crate::{files, installation};
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const OWN_MECHANISM: &str = "sasl.mechanism.controller.protocol";
@@ -239,7 +239,8 @@ fn mechanism(name: &str, key: &str) -> Result<Mechanism, Problem> {
         ))
         .hint(format!(
             "GSSAPI is the default of this key; {AVAILABLE}. Clients can keep Kerberos if the \
-             controller listener moves to TLS: see \"From Kerberos to TLS\" in docs/SECURITY.md"
+             controller listener moves to TLS: see {}",
+            installation::section("From Kerberos to TLS", "SECURITY.md")
         )),
         name => Problem::new(format!("{key} has the unknown mechanism {name}")).hint(format!(
             "{AVAILABLE}. If you need another mechanism, keep the Java controllers"

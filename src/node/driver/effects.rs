@@ -1,4 +1,7 @@
 //! Performs the effects of a core: the only place that looks at them.
+//!
+//! The controller thread blocks while a vote is saved, for about a millisecond. That needs no state machine, and
+//! elections are rare. On a slow disk, the timeouts of an election grow by what the sync has taken.
 
 use kraftd_controller::{Effect, ReadJob, RequestId, SnapshotBatches};
 use kraftd_metadata::{brokers::listeners::Probe, moves::mover::PlanJob};

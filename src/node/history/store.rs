@@ -1,6 +1,10 @@
 //! The files of the history: numbered segments with one JSON object per line, and the file `end`.
 //!
 //! They are not synced. After a power cut, the node replays its log from the newest snapshot, and adds what is missing.
+//!
+//! A new segment begins at 1 MiB, after six hours, and at each start. A segment is deleted when its newest change is
+//! older than `metadata.max.retention.ms`, or when all of them exceed 32 MiB. `end` holds the offset up to which the
+//! node has examined its log, so that it notices a gap.
 
 use std::{
     fs::{self, DirBuilder, File},

@@ -8,7 +8,8 @@ use std::{
 
 use bytes::Bytes;
 use kraftd_protocol::{
-    Epoch, Offset, OffsetAndEpoch, control_records::ControlRecord, schema::UnknownTaggedFields,
+    Epoch, Offset, OffsetAndEpoch, control_records::ControlRecord, own_tags,
+    schema::UnknownTaggedFields,
 };
 
 use super::{
@@ -16,11 +17,6 @@ use super::{
     durable::{self, OWNER_ONLY},
     snapshot_file::{self, Batches},
 };
-
-/// Far from the tags that Kafka assigns, which count from 0.
-const LABEL_TAG: u32 = 9093;
-/// An empty field that marks an import from ZooKeeper.
-const IMPORT_TAG: u32 = 9094;
 
 /// Which state a backup holds. It is stored as the text `OFFSET EPOCH CLUSTER_ID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,13 +30,13 @@ impl Label {
     pub fn encode(&self) -> UnknownTaggedFields {
         let cluster_id = self.cluster_id.as_deref().unwrap_or_default();
         let text = format!("{} {} {cluster_id}", self.id.offset, self.id.epoch);
-        UnknownTaggedFields::of(LABEL_TAG, text.into())
+        UnknownTaggedFields::of(own_tags::BACKUP_LABEL, text.into())
     }
 
     /// Does the same for an import from ZooKeeper.
     pub fn encode_as_import(&self) -> UnknownTaggedFields {
         let mut fields = self.encode();
-        fields.push(IMPORT_TAG, Bytes::new());
+        fields.push(own_tags::IMPORT, Bytes::new());
         fields
     }
 
@@ -78,11 +74,11 @@ impl Header {
     }
 
     pub(super) fn label(&self) -> Option<Label> {
-        Label::parse(str::from_utf8(self.0.get(LABEL_TAG)?).ok()?)
+        Label::parse(str::from_utf8(self.0.get(own_tags::BACKUP_LABEL)?).ok()?)
     }
 
     pub(super) fn is_import(&self) -> bool {
-        self.0.get(IMPORT_TAG).is_some()
+        self.0.get(own_tags::IMPORT).is_some()
     }
 }
 

@@ -4,6 +4,9 @@
 //!
 //! A snapshot is written as `<id>.checkpoint.part`, or fetched as `<id>.checkpoint.fetched.part`, and then synced
 //! and renamed. It never changes after that, so a file with its final name is complete.
+//!
+//! A file is synced every 4 MiB while it grows, so that syncs of the log do not wait for all of it. A fetched snapshot
+//! is checked before it replaces the log.
 
 use std::{
     collections::BTreeMap,

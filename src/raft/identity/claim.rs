@@ -5,13 +5,11 @@ use bytes::{Buf, BufMut};
 use kraftd_protocol::{
     Epoch, NodeId, Offset, OffsetAndEpoch, Uuid,
     api::{Request, Response},
+    own_tags,
     schema::UnknownTaggedFields,
 };
 
 use crate::stored::{MAX_NEWER_LOGS, NewerLogs, Origin, Parent};
-
-/// Far above the tags that Kafka uses.
-const TAG: u32 = 10_001;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Claim {
@@ -63,12 +61,12 @@ impl Claim {
             bytes.put_i32(node.0);
             put_end(&mut bytes, *end);
         }
-        UnknownTaggedFields::of(TAG, bytes.into())
+        UnknownTaggedFields::of(own_tags::CLAIM, bytes.into())
     }
 
     /// Returns `None` if the field is missing or too short. Later releases may append to it.
     pub fn read(fields: &UnknownTaggedFields) -> Option<Claim> {
-        let mut bytes = &fields.get(TAG)?[..];
+        let mut bytes = &fields.get(own_tags::CLAIM)?[..];
         let node = NodeId(bytes.try_get_i32().ok()?);
         let id = Uuid(bytes.try_get_u128().ok()?.to_be_bytes());
         let origin = Origin::new(id, bytes.try_get_u8().ok()? != 0);
@@ -157,7 +155,7 @@ mod tests {
         let end = [0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 9];
         let head = [&[0, 0, 0, 3][..], &[7; 16], &[1, 1, 0], &[6; 16], &end].concat();
         let bytes = [&head[..], &[0; 12], &[1], &[0, 0, 0, 11], &end].concat();
-        let field = |bytes: &[u8]| UnknownTaggedFields::of(TAG, bytes.to_vec().into());
+        let field = |bytes: &[u8]| UnknownTaggedFields::of(own_tags::CLAIM, bytes.to_vec().into());
         assert_eq!(claim.write(), field(&bytes));
         assert_eq!(
             Claim::read(&field(&[&bytes[..], &[5]].concat())),

@@ -1,4 +1,47 @@
 //! The rules by which a node judges the sender of a message. Nothing here has an effect.
+//!
+//! No rule reads a wall clock or the time of a file.
+//!
+//! # The message is refused if
+//!
+//! - the peer claims another history id. One history never gets two ids.
+//! - this node has run as the only static voter, and a voter sends no claim. That voter may run Java, which would
+//!   accept this node's history, so this node must refuse.
+//! - a replica has more records of the leader's epoch than the leader. Only this leader writes that epoch.
+//! - a replica would truncate records below its high watermark, or records from an only voter. They were committed,
+//!   because an only voter sends only durable records.
+//! - a replica has a later epoch, and the leader commits a new record afterwards. If that epoch were of this history, a
+//!   majority would have left the leader's epoch before that record.
+//! - a Java replica with a later epoch asks a node that does not lead. It is treated like a broken connection.
+//!   Otherwise it would keep asking this node, and the leader would never see its log.
+//!
+//! # The message does not count if
+//!
+//! - a dynamic voter gets a request for another directory, or an answer that shows neither directory nor history. A
+//!   founder may run at a voter's address. A later epoch still arrives with the pre-votes, which name their receiver.
+//! - a candidate has a later epoch, but fewer records than are committed. It cannot have all committed records.
+//! - two directories fetch as one static voter, and the voter's address denies that it is this one. A denial is proof.
+//!   Silence is not, because the voter may have moved.
+//!
+//! # This node stops if
+//!
+//! - a majority answers one round of pre-votes with another history. This node could never lead or follow. One stranger
+//!   is no majority.
+//! - it is a lone founder without topics, and meets a quorum that counts its former disk, or a quorum of several voters
+//!   at its bootstrap servers. It has no topic to lose, and keeps its directory.
+//! - this replica also answers at its old address. It is a copy.
+//!
+//! # What the rules do not cover
+//!
+//! - Only voters are asked before an id is drawn. If a controller that is no voter is the last with the old id, it
+//!   needs an empty disk. This happens if all voters have run as Java meanwhile, or if a leader is removed before a
+//!   follower has its id.
+//! - A Fetch does not name its receiver. Suppose that a node with a new disk starts its own quorum at the leader's
+//!   address, and leads the same epoch. If it sends no history id, as with Java, the followers take it for their
+//!   leader.
+//! - A founder does not stop once another node has become its voter. Both quorums then run, and `kraftd status` reports
+//!   that.
+//! - New volumes that are formatted with the old directory ids (`--initial-controllers`) behave like static voters.
 
 use kraftd_base::time::Now;
 use kraftd_protocol::{

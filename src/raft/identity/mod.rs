@@ -1,5 +1,5 @@
 //! Decides whether a peer is the replica that this node takes it for, and whether it shares this node's history.
-//! "The identity of peers" in docs/ARCHITECTURE.md argues the rules.
+//! [`judge`] lists the rules, and says why they are safe.
 //!
 //! Each request and response becomes a [`Message`]. [`Raft::judge`] sees it before any epoch is adopted, and changes
 //! nothing. [`Raft::screen`] acts on its [`Verdict`]. The other files collect the evidence:

@@ -2,11 +2,14 @@
 //!
 //! One history must never get two ids, or its voters would refuse each other. So a leader draws one only if no voter
 //! can have one: it has committed the first record of the log itself, or every other voter has said so in this epoch.
-//! The second way serves quorums that Java or an earlier build has founded. A follower saves its leader's id before it
-//! copies records.
+//! The second way serves quorums that were founded without an id, as by Java. A follower saves its leader's id before
+//! it copies records.
 //!
 //! The only static voter needs no other voter to commit. So it begins a history of its own, also if it had one before.
 //! Voters of that parent history may join it, unless they have written anything since.
+//!
+//! `kraftd recover` keeps the id of the chosen log, or makes one from its last record. It tells logs without ids apart
+//! by their epochs and LeaderChange records (`log/lost_majority/histories.rs`), and the operator chooses.
 
 use kraftd_protocol::{Offset, ReplicaKey, Uuid, schema::UnknownTaggedFields};
 use rand::Rng;

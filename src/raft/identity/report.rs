@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use kraftd_base::time::{Now, Time};
-use kraftd_protocol::{ErrorCode, NodeId, schema::UnknownTaggedFields};
+use kraftd_protocol::{ErrorCode, NodeId, own_tags, schema::UnknownTaggedFields};
 use serde::{Deserialize, Serialize};
 
 use super::{Doubt, Kind, Message, Refusal, Verdict};
@@ -16,8 +16,6 @@ const MAX_PROBLEMS: usize = 256;
 const MAX_ID_BYTES: usize = 64;
 /// A refused node is listed for this long after its last message, as Kafka lists an observer.
 const LISTED_MS: u64 = 5 * 60 * 1000;
-/// The tag of the list in the topic of a DescribeQuorum response. An empty field in the request asks for it.
-const TAG: u32 = 10_002;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reported {
@@ -53,13 +51,13 @@ pub type RefusedLogs = BTreeMap<NodeId, RefusedLog>;
 
 impl RefusedLog {
     pub fn ask() -> UnknownTaggedFields {
-        UnknownTaggedFields::of(TAG, Bytes::new())
+        UnknownTaggedFields::of(own_tags::REFUSED_NODES, Bytes::new())
     }
 
     /// Returns no entries if the node does not know the field.
     pub fn read(fields: &UnknownTaggedFields) -> RefusedLogs {
         let list = fields
-            .get(TAG)
+            .get(own_tags::REFUSED_NODES)
             .and_then(|it| serde_json::from_slice(it).ok());
         list.unwrap_or_default()
     }
@@ -186,7 +184,7 @@ impl Raft {
         now: Now,
         asked: &UnknownTaggedFields,
     ) -> UnknownTaggedFields {
-        if asked.get(TAG).is_none() {
+        if asked.get(own_tags::REFUSED_NODES).is_none() {
             return Default::default();
         }
         let all = self.reported.refused.iter();
@@ -194,6 +192,9 @@ impl Raft {
         let saved = self.state.newer_logs.keys();
         let mut list: RefusedLogs = saved.map(|id| (*id, RefusedLog::NewerAndSilent)).collect();
         list.extend(recent.map(|(id, (cause, _))| (*id, *cause)));
-        UnknownTaggedFields::of(TAG, serde_json::json!(list).to_string().into())
+        UnknownTaggedFields::of(
+            own_tags::REFUSED_NODES,
+            serde_json::json!(list).to_string().into(),
+        )
     }
 }

@@ -1,5 +1,8 @@
 //! Changes of the voters by the leader: what AddRaftVoter, RemoveRaftVoter and UpdateRaftVoter have in common. The
 //! checks, their order and their messages are Kafka's (`AddVoterHandler`, `RemoveVoterHandler`, `UpdateVoterHandler`).
+//!
+//! New voters are appended only when the controller says so. Its records already have their offsets while they linger,
+//! so the next offset needs one owner. Every caller of raft must therefore ask for new voters after each input.
 
 use kraftd_base::{time::Now, time::Time};
 use kraftd_protocol::{

@@ -6,16 +6,12 @@
 
 use kraftd_base::time::Now;
 use kraftd_protocol::{
-    NodeId, ReplicaKey, api::Response, hosts::host_port, quorum_answer::QuorumResponse,
+    NodeId, ReplicaKey, api::Response, hosts::host_port, own_tags, quorum_answer::QuorumResponse,
     schema::UnknownTaggedFields,
 };
 
 use super::{Endpoint, Voter};
 use crate::{Peer, Purpose, Raft, SendError, role::Role};
-
-/// The tagged field of the pre-vote by which a leader tries an address. Without it, a leader that tries its own address
-/// would take the request for one from a copy of its disk. Java skips the field.
-const TAG: u32 = 10_005;
 
 /// What a voter wants the log to say of it.
 #[derive(Clone, Debug)]
@@ -27,7 +23,7 @@ pub(crate) struct NewAddress {
 
 /// Returns whether the pre-vote with these fields only tries an address.
 pub(crate) fn tries_address(fields: &UnknownTaggedFields) -> bool {
-    fields.get(TAG).is_some()
+    fields.get(own_tags::ADDRESS_TRIAL).is_some()
 }
 
 impl Raft {
@@ -45,7 +41,7 @@ impl Raft {
                 .insert(id, NewAddress { voter, has_failed });
             let mut request = self.vote_request(id, true, self.log.end_id());
             request.topics[0].partitions[0].unknown_tagged_fields =
-                UnknownTaggedFields::of(TAG, Default::default());
+                UnknownTaggedFields::of(own_tags::ADDRESS_TRIAL, Default::default());
             self.send(peer, Purpose::TryAddress(id), request);
         }
     }

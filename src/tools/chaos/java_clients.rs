@@ -1,4 +1,6 @@
 //! A JVM that runs Kafka's own clients from a source file.
+//!
+//! The checks then see what Kafka's producer and consumer see. The price: `kraftd chaos` needs a JDK.
 
 use std::{
     fs::{self, File},

@@ -14,6 +14,7 @@ use kraftd_node::{
         target::Target,
     },
     config::{Identity, Voter, voters::BOOTSTRAP_SERVERS},
+    installation,
     log::{LogError, directory, meta_properties, snapshot_file},
     status::lines_for_adopted_voters,
 };
@@ -178,8 +179,9 @@ pub fn refuse_founding(
     };
     Err(LogError::Refused(format!(
         "{data} holds data, but {dir} has no metadata log, and {cause}. If the log is in another directory, set \
-         metadata.log.dir to it. If other voters have it, start them first. If all logs are lost, see \"Restore a backup\" in \
-         docs/BACKUPS.md. For a new node, empty all its directories, and format them again"
+         metadata.log.dir to it. If other voters have it, start them first. If all logs are lost, see {}. \
+         For a new node, empty all its directories, and format them again",
+        installation::section("Restore a backup", "BACKUPS.md")
     )))
 }
 

@@ -2,6 +2,9 @@
 //!
 //! The file says which roles run now. The directories say under which ids and in which folders they have run before,
 //! and that holds whatever the roles are now.
+//!
+//! So an operator edits one file, and no edit loses a log or founds a cluster. The price: a node without a log must ask
+//! the other voters before it starts.
 
 use std::path::{Path, PathBuf};
 

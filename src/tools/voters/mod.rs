@@ -8,6 +8,7 @@ use kraftd_base::words::{counted, listed};
 use kraftd_node::{
     client::target::Target,
     config::{AUTO_JOIN, Config, Identity},
+    installation,
     log::{directory, meta_properties},
 };
 use kraftd_protocol::{
@@ -141,7 +142,8 @@ fn reach(target: Target) -> Outcome<Quorum> {
 fn find(view: &View, id: NodeId) -> Outcome<Option<ReplicaKey>> {
     if view.voters().all(|it| it.directory_id == Uuid::ZERO) {
         return fail!(
-            "The voters are static. Follow \"Move static voters into the log\" in docs/VOTERS.md first."
+            "The voters are static. Follow {} first.",
+            installation::section("Move static voters into the log", "VOTERS.md")
         );
     }
     Ok(view.voters().find(|it| it.id == id))

@@ -1,5 +1,6 @@
 //! The obstacles and warnings of an import, each with its remedy.
 
+use kraftd_node::installation;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write,
@@ -66,7 +67,8 @@ impl Kind {
         self < Kind::Strays
     }
 
-    /// Returns what is wrong, and what to do. `ZOOKEEPER` stands for the value of `zookeeper.connect`.
+    /// Returns what is wrong, and what to do. `{zookeeper}` stands for the value of `zookeeper.connect`, and
+    /// `{manual}` for the folder of the manual.
     fn texts(self) -> (&'static str, &'static str) {
         match self {
             Kind::RunningBrokers => (
@@ -76,7 +78,7 @@ impl Kind {
             Kind::Migration => (
                 "Kafka's own migration to KRaft has begun, so ZooKeeper may be out of date",
                 "Finish that migration, and then replace Java's controllers. If you have reverted it, remove its znode:\n\
-                 zookeeper-shell.sh ZOOKEEPER delete /migration",
+                 zookeeper-shell.sh {zookeeper} delete /migration",
             ),
             Kind::OtherAclStore => (
                 "The authorizer keeps its ACLs in another place",
@@ -90,8 +92,8 @@ impl Kind {
             Kind::Deletions => (
                 "Topics are being deleted",
                 "Let the brokers finish. If a deletion waits for a broker that is gone, stop all brokers, and run:\n\
-                 zookeeper-shell.sh ZOOKEEPER deleteall /brokers/topics/TOPIC\n\
-                 zookeeper-shell.sh ZOOKEEPER delete /admin/delete_topics/TOPIC",
+                 zookeeper-shell.sh {zookeeper} deleteall /brokers/topics/TOPIC\n\
+                 zookeeper-shell.sh {zookeeper} delete /admin/delete_topics/TOPIC",
             ),
             Kind::NoState => (
                 "ZooKeeper does not say which replicas of these partitions are in sync",
@@ -100,7 +102,7 @@ impl Kind {
             Kind::NoSettings => (
                 "The znodes with the settings of these topics are missing",
                 "Give each topic its settings again with kafka-configs.sh. For a topic that has none, run:\n\
-                 zookeeper-shell.sh ZOOKEEPER create /config/topics/TOPIC",
+                 zookeeper-shell.sh {zookeeper} create /config/topics/TOPIC",
             ),
             Kind::Missing => (
                 "These znodes are missing",
@@ -109,7 +111,7 @@ impl Kind {
             Kind::Broken => (
                 "These znodes are not as Apache Kafka writes them",
                 "If a vendor's Kafka has written them, use its own migration. Otherwise look at each with\n\
-                 `zookeeper-shell.sh ZOOKEEPER get PATH`, and correct it with `set`.",
+                 `zookeeper-shell.sh {zookeeper} get PATH`, and correct it with `set`.",
             ),
             Kind::Unknown => (
                 "kraftd does not know these znodes, so their content would not move",
@@ -118,7 +120,7 @@ impl Kind {
             Kind::Passwords => (
                 "Cannot decrypt these dynamic settings",
                 "Add the file of each such broker to the command, for its password.encoder.secret. If a broker is gone, run:\n\
-                 zookeeper-shell.sh ZOOKEEPER delete /config/brokers/ID",
+                 zookeeper-shell.sh {zookeeper} delete /config/brokers/ID",
             ),
             Kind::DynamicListeners => (
                 "In KRaft mode, these settings must not be dynamic",
@@ -144,7 +146,7 @@ impl Kind {
             ),
             Kind::SetAside => (
                 "An unprepared start has set these replicas aside, and they may be the only copies of their messages",
-                "Delete none of them. Follow \"A broker has started unprepared\" in docs/ZOOKEEPER.md.",
+                "Delete none of them. Follow \"A broker has started unprepared\" in {manual}ZOOKEEPER.md.",
             ),
             Kind::MissingFolders => (
                 "This broker is in sync for these partitions, but has no folder of them",
@@ -204,7 +206,7 @@ impl Kind {
             ),
             Kind::OpenListener => (
                 "In these files, the controllers' listener asks for no login, although the brokers use TLS, SASL or ACLs",
-                "Let only brokers and controllers reach its port, or secure it in all new files, as docs/SECURITY.md says.",
+                "Let only brokers and controllers reach its port, or secure it in all new files, as {manual}SECURITY.md says.",
             ),
             Kind::UncleanElections => (
                 "Unclean elections are on, so the first broker to start leads, and messages that it lacks are lost",
@@ -298,9 +300,24 @@ impl Findings {
             for subject in subjects.iter().take(MAX_SUBJECTS).chain(&more) {
                 let _infallible = writeln!(text, "    {subject}");
             }
-            text += &textwrap::indent(&remedy.replace("ZOOKEEPER", zookeeper), "  ");
+            let remedy = remedy.replace("{manual}", &installation::page(""));
+            let remedy = remedy.replace("{zookeeper}", zookeeper);
+            text += &textwrap::indent(&remedy, "  ");
             text.push('\n');
         }
         text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_remedy_names_the_page_of_the_manual() {
+        let mut findings = Findings::default();
+        findings.add(Kind::SetAside, "orders-0");
+        let text = findings.text("zookeeper-1:2181");
+        assert!(text.ends_with(" in docs/ZOOKEEPER.md.\n"), "{text}");
     }
 }

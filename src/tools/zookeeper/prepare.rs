@@ -13,6 +13,7 @@ use kraftd_metadata::restore::Plan;
 use kraftd_node::{
     client::{connection::Connector, probe},
     config::Identity,
+    installation,
     log::{
         adopted::{Adoption, Stage},
         directory,
@@ -97,8 +98,8 @@ impl<'a> StoppedNode<'a> {
         {
             return fail!(
                 "Broker {id} has run in KRaft mode without being prepared. Unless you used Kafka's own migration, do not \
-                 start it again: it may have set its partitions aside. Follow \"A broker has started unprepared\" in \
-                 docs/ZOOKEEPER.md."
+                 start it again: it may have set its partitions aside. Follow {}.",
+                installation::section("A broker has started unprepared", "ZOOKEEPER.md")
             );
         }
         fail!(

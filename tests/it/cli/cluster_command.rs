@@ -12,7 +12,7 @@ use testing::{daemons::Daemons, limit::RunInTime, process::new_command};
 
 use crate::{
     cli::home::{self, text},
-    cli::start_stop::server_of,
+    cli::start_script::server_of,
 };
 
 const HOSTS: [&str; 3] = ["one", "two", "three"];

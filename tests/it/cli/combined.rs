@@ -269,7 +269,7 @@ fn the_cluster_and_the_brokers_directory_suit_the_installed_kafka() {
         "{said}"
     );
     combined.start_and_stop(combined.command(&[START, FILE], Some(&kafka)));
-    // Earlier releases formatted it for 4.3.
+    // The broker's own directory may be formatted for a later Kafka. It takes its features from the quorum.
     let of_broker = combined.home().join("data/broker");
     fs::remove_dir_all(&of_broker).expect("deletes");
     combined.typed(&[&format[..], &["data/broker.properties"]].concat(), None);

@@ -1,8 +1,8 @@
 //! `kraftd manual DIR`, and help texts that fit a terminal with 80 columns.
 
-use std::fs;
+use std::{fs, path::Path};
 
-use testing::{limit::RunInTime, process::new_command};
+use testing::{limit::RunInTime, process::new_command, repository};
 
 use crate::cli::home::text;
 
@@ -38,7 +38,23 @@ fn man_pages_and_completions_are_written() {
 }
 
 #[test]
+fn the_help_says_where_the_launcher_and_the_manual_are() {
+    let help = text(&kraftd(&["--help"]).stdout);
+    for (before, file) in [
+        ("JAVA_HOME=", "bin/java"),
+        ("The manual is in ", "MIGRATION.md"),
+    ] {
+        let folder = help
+            .lines()
+            .find_map(|line| line.trim().strip_prefix(before));
+        let path = Path::new(folder.expect(before)).join(file);
+        assert!(path.is_absolute() && path.exists(), "{help}");
+    }
+}
+
+#[test]
 fn help_has_80_columns() {
+    let root = repository("").display().to_string();
     for words in [
         &["--help"][..],
         &["server", "--help"],
@@ -46,7 +62,8 @@ fn help_has_80_columns() {
         &["storage", "format", "--help"],
         &["cluster", "start", "--help"],
     ] {
-        let help = text(&kraftd(words).stdout);
+        // A path cannot be wrapped, so the place of the checkout must not count.
+        let help = text(&kraftd(words).stdout).replace(&root, "/usr/share/kraftd/");
         let long = help.lines().find(|line| line.chars().count() > 80);
         assert_eq!(long, None, "{words:?}");
         assert!(help.lines().count() > 10, "{words:?}: {help}");

@@ -2,6 +2,7 @@
 
 use std::{fs, path::Path, process::Output};
 
+use kraftd::words::shell_word;
 use testing::{limit::RunInTime, process::new_command};
 
 use crate::cli::{folder::Folder, home::text};
@@ -109,6 +110,26 @@ fn the_file_of_the_tutorial_is_split() {
     assert_eq!(folder.read("controller.properties"), CONTROLLER);
     assert_eq!(folder.read("broker.properties"), BROKER);
     assert_eq!(folder.read("server.properties"), LESSON);
+}
+
+#[test]
+fn the_printed_commands_run_if_kraftd_is_not_in_the_path() {
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::write(folder.path().join("server.properties"), LESSON).expect("writes");
+    let typed = |line: &str| {
+        let mut shell = new_command("/bin/sh");
+        shell.args(["-c", line]).env("PATH", folder.path());
+        let output = shell.current_dir(folder.path()).output_in_time();
+        let output = output.expect("runs");
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    };
+
+    let kraftd = shell_word(testing::kraftd().display());
+    let said = typed(&format!("{kraftd} split server.properties"));
+    let start = said.lines().find(|line| line.contains(" server "));
+    let help = typed(&format!("{} --help", start.expect("a command")));
+    assert!(help.starts_with("Run a controller"), "{help}");
 }
 
 /// Everything that the tutorial's file does not have: both names of the id, continued lines, duplicate keys, several

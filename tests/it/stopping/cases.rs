@@ -1,4 +1,4 @@
-//! Regression tests: each reproduces a single fault that was once found when nodes stop or start.
+//! Single cases of nodes that stop or start.
 
 use std::{
     fs,

@@ -62,10 +62,8 @@ pub fn repository(path: &str) -> PathBuf {
 /// Returns the path of the program that Cargo has built for the running test or benchmark. `KRAFTD_BINARY` names
 /// another one.
 pub fn kraftd() -> PathBuf {
-    let beside_tests = || {
-        let test = env::current_exe().expect("the path of the test");
-        test.with_file_name("../kraftd")
-    };
     let named = env::var_os("KRAFTD_BINARY").or_else(|| env::var_os("CARGO_BIN_EXE_kraftd"));
-    named.map_or_else(beside_tests, PathBuf::from)
+    named
+        .expect("run this through Cargo, or set KRAFTD_BINARY")
+        .into()
 }

@@ -110,11 +110,12 @@ impl Sample {
 
 /// Returns the words of a text in one line, with placeholders for those that differ between runs.
 fn masked(text: &str) -> String {
-    static MASKS: LazyLock<[(Regex, &str); 9]> = LazyLock::new(|| {
+    static MASKS: LazyLock<[(Regex, &str); 10]> = LazyLock::new(|| {
         [
             // The last column of `kraftd status`, and the vote, depend on which voter leads.
             (r"(?m)^(\d+ .* (kraftd|java) [\d.]+)  .*$", "$1"),
             (r", (voted for \d+|has not voted)", ""),
+            (r"\S*/docs/", "docs/"),
             (r"\s+", " "),
             (r"(^|[^\w-])[\w-]{22}([^\w-]|$)", "${1}ID${2}"),
             (r"\b(leader|follower)\b", "ROLE"),

@@ -1,4 +1,12 @@
 //! The entries of raft-engine: each consists of a small header and a batch as Kafka sends it.
+//!
+//! The directory has `<number>.raftlog` files of 4 MiB, whose space is reserved 2 MiB at a time, `<number>.rewrite`
+//! files with old entries that were moved, and `LOCK`. The values are protobuf:
+//!
+//! - In region 1, the key is the number of the batch, which begins at 1 and is never reused. The value is a
+//!   `BytesValue` with the length of the header as a varint, the header (field 1: that number), and the batch.
+//! - In region 2, the key `log-start` has the first offset (field 1, `int64`), the epoch of the record before it (field
+//!   2, `int32`), and the number of the first batch (field 3, `uint64`).
 
 use bytes::Bytes;
 use kraftd_protocol::record_batch::RecordBatch;

@@ -3,6 +3,11 @@
 //!
 //! When a loss in the log is detected, it is saved here before anything else is done. Otherwise the next start
 //! would take a truncated log for an intact one. Only raft ends this state, by saving [`Standing::Sound`].
+//!
+//! The end of what the voter has acknowledged is written with every vote, after 50 ms without work, every second under
+//! load, and at a clean stop. Another thread syncs it, unless it comes with a vote. So a commit needs only one sync,
+//! and that end is at most a second and a sync behind. It decreases only when a leader overrules records, and then
+//! before the log is truncated.
 
 mod background;
 mod slot;

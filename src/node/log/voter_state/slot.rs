@@ -2,8 +2,14 @@
 //!
 //! The file has two slots, which are written in turn, so a torn write destroys at most the older one of two states.
 //! A slot has two equal copies of 4 KiB, which are written together, so the vote survives if one copy becomes
-//! corrupt. A copy consists of a magic number, a checksum, a length, and a prost message with a sequence number.
-//! The file is created with both slots filled. So if no copy is valid, the file is corrupt.
+//! corrupt. The file is created with both slots filled. So if no copy is valid, the file is corrupt.
+//!
+//! A copy has `KVS1`, the CRC-32C and the length of a [`Slot`] in protobuf (4 bytes each, big-endian), that message,
+//! and zeros. No field number is ever reused.
+//!
+//! With pages of 16 or 64 KiB, both slots share a page, so the kernel may also write the other slot again, with the
+//! same bytes. A write that is torn between sectors leaves that slot intact. A disk that garbles a whole write in a
+//! power cut could destroy both slots. The start notices that, and the voter counts as one that has lost records.
 
 use std::{
     fs::File,
@@ -24,14 +30,17 @@ const COPY_HEADER_BYTES: usize = 12;
 /// The content of a slot.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Slot {
+    /// The valid copy with the highest number counts.
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
     #[prost(int32, tag = "2")]
     pub node_id: i32,
+    /// The file of another node or directory is refused.
     #[prost(bytes = "vec", tag = "3")]
     pub directory_id: Vec<u8>,
     #[prost(int32, tag = "4")]
     pub epoch: i32,
+    /// The vote in that epoch.
     #[prost(message, optional, tag = "5")]
     pub voted: Option<Replica>,
     #[prost(int32, optional, tag = "6")]
@@ -67,8 +76,10 @@ pub(super) struct Slot {
     /// See `Standing::FoundedAgain`. `loss` is then set, too.
     #[prost(bool, tag = "16")]
     pub is_founded_again: bool,
+    /// Up to 32 replicas that the quorum refuses for their newer logs.
     #[prost(message, repeated, tag = "17")]
     pub newer_logs: Vec<NewerLog>,
+    /// The history that this voter had before it ran alone, and where its log then ended.
     #[prost(message, optional, tag = "18")]
     pub parent: Option<ParentHistory>,
 }

@@ -6,7 +6,11 @@
 
 use std::time::Duration;
 
-use kraftd_protocol::{ErrorCode, api::Response, quorum_answer::QuorumResponse};
+use kraftd_protocol::{
+    ErrorCode,
+    api::Response,
+    quorum_answer::{QuorumResponse, only_leaders_serve},
+};
 use tokio::time::Instant;
 
 use super::end::End;
@@ -26,7 +30,7 @@ pub(super) struct Redirects {
 impl Redirects {
     /// Must be called for each response. Fails if the connection must end.
     pub(super) fn follow(&mut self, response: &Response, now: Instant) -> Result<(), End> {
-        if !matches!(response, Response::Fetch(_) | Response::FetchSnapshot(_)) {
+        if !only_leaders_serve(response) {
             return Ok(());
         }
         let result = QuorumResponse::of(response).and_then(|it| it.partition);

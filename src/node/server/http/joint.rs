@@ -1,5 +1,8 @@
 //! The exporter's port of a node with both roles. Java has the metrics of both roles there, so the supervisor takes
 //! that port, and joins the metrics of its two processes. These serve theirs on loopback addresses.
+//!
+//! Dashboards then scrape one port, and the controller's threads stay out of it. The price: an exporter with a password
+//! or TLS lacks the controller's metrics.
 
 use std::{
     collections::{BTreeMap, HashSet},

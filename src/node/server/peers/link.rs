@@ -16,7 +16,7 @@ use kraftd_controller::RequestId;
 use kraftd_protocol::{
     ErrorCode,
     api::{Request, Response},
-    quorum_answer::QuorumResponse,
+    quorum_answer::{QuorumResponse, only_leaders_serve},
 };
 use kraftd_raft::{self as raft, Peer, SendError};
 use tokio::{
@@ -145,15 +145,14 @@ fn may_come_from_another_node(peer: Peer, response: &Response) -> bool {
     let Some(partition) = partition.filter(|_| error.is_ok()) else {
         return true;
     };
-    let only_leaders_serve = matches!(response, Response::Fetch(_) | Response::FetchSnapshot(_));
     match partition.error {
         ErrorCode::INVALID_VOTER_KEY => true,
-        ErrorCode::NONE if only_leaders_serve => partition
+        ErrorCode::NONE if only_leaders_serve(response) => partition
             .leader
             .known()
             .is_some_and(|leader| Peer::Node(leader) != peer),
         // A leader that has resigned also answers this. Connecting to it again does no harm.
-        ErrorCode::NOT_LEADER_OR_FOLLOWER if only_leaders_serve => {
+        ErrorCode::NOT_LEADER_OR_FOLLOWER if only_leaders_serve(response) => {
             Peer::Node(partition.leader) == peer
         }
         _ => false,

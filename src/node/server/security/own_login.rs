@@ -7,7 +7,7 @@ use kraftd_security::sasl::{Login, Mechanism};
 use tokio::{task::spawn_blocking, time::sleep};
 use tracing::{info, warn};
 
-use crate::driver::shared::Credentials;
+use crate::{driver::shared::Credentials, installation};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -24,9 +24,9 @@ pub(crate) async fn watch_own_login(login: Arc<Login>, credentials: Arc<Credenti
                 "This node logs in as {user}, but the metadata has no {mechanism} credential with that name and \
                  password. The controllers refuse its new connections. Correct its file and restart it, or create the \
                  credential before you stop any node: kafka-configs.sh --bootstrap-server HOST:PORT --alter --user {} \
-                 --add-config '{mechanism}=[password=PASSWORD]'. If the quorum is down, follow \"SCRAM\" in \
-                 docs/SECURITY.md.",
-                shell_word(&login.name)
+                 --add-config '{mechanism}=[password=PASSWORD]'. If the quorum is down, follow {}.",
+                shell_word(&login.name),
+                installation::section("SCRAM", "SECURITY.md")
             ),
             (false, true) => info!("The metadata now has the {mechanism} credential of {user}."),
             (true, true) | (false, false) => {}

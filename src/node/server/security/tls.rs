@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     config::{Problem, tls::Tls as Settings},
+    installation,
     transport::tls::{NodeConfigs, server_name},
 };
 
@@ -74,8 +75,8 @@ impl Tls {
         let now_s = UNIX_EPOCH.elapsed().ok()?.as_secs() as i64;
         let expires = Lifetime::of_chain(&self.configs().chain)?.warning(now_s)?;
         Some(format!(
-            "The certificate of the listener {listener} {expires}. Follow \"Renew a certificate\" \
-             in docs/SECURITY.md."
+            "The certificate of the listener {listener} {expires}. Follow {}.",
+            installation::section("Renew a certificate", "SECURITY.md")
         ))
     }
 

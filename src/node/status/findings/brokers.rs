@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, mem};
 
-use kraftd_base::words::{brokers, counted, escaped, listed};
+use kraftd_base::words::{brokers, counted, escaped, is_or_are, listed};
 use kraftd_metadata::{
     brokers::registration::UNPREPARED,
     health::Health,
@@ -265,7 +265,7 @@ impl Shortages {
         ];
         let present = kinds.into_iter().filter(|(count, _)| *count > 0);
         let sentence = |(count, state)| {
-            let verb = if count == 1 { "is" } else { "are" };
+            let verb = is_or_are(count);
             format!("{} {verb} {state}.", counted(count, "partition"))
         };
         Shortages {

@@ -5,7 +5,10 @@ use kraftd_metadata::overview::{BrokerState, BrokerView};
 use kraftd_protocol::{NodeId, program::Program};
 
 use super::{Step, named, plural};
-use crate::status::{ADDRESS_VARIABLE, Report};
+use crate::{
+    installation,
+    status::{ADDRESS_VARIABLE, Report},
+};
 
 #[derive(Default)]
 pub(super) struct Commands<'a> {
@@ -52,7 +55,7 @@ impl<'a> Commands<'a> {
     }
 
     pub(super) fn kraftd(&self, words: &str) -> String {
-        format!("kraftd {words}{}", self.options)
+        format!("{} {words}{}", installation::program(), self.options)
     }
 
     /// Returns a command that makes the moves of a plan. If it can ask a broker, it checks the free space.
@@ -70,6 +73,7 @@ impl<'a> Commands<'a> {
     }
 
     /// Returns the step that asks controllers on their own hosts. Only there does kraftd know a file and a disk.
+    /// The path of this program says nothing about those hosts, so the command has none.
     pub(crate) fn status_on(&self, ids: &[NodeId], reason: &str) -> Step {
         let (hosts, controllers) = (plural(ids, "host", "hosts"), named("controller", ids));
         let command = match self.has_address_variable {
@@ -92,7 +96,8 @@ impl<'a> Commands<'a> {
 /// Returns a command that asks the controller at this address, and logs in as the report's command has.
 pub(super) fn at_address(words: &str, address: &str, report: &Report) -> String {
     let (address, login) = (shell_word(address), &report.login_option);
-    format!("kraftd {words} --bootstrap-controller {address}{login}")
+    let kraftd = installation::program();
+    format!("{kraftd} {words} --bootstrap-controller {address}{login}")
 }
 
 fn bootstrap_server(broker: &BrokerView) -> String {

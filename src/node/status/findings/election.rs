@@ -7,9 +7,12 @@ use super::{
     Code, Commands, Finding, Step, files::edit, histories::recover, unavailable::is_wrong_node,
     voters,
 };
-use crate::status::{
-    Report, VoterReport,
-    text::{ago, availability, response_text, span},
+use crate::{
+    installation,
+    status::{
+        Report, VoterReport,
+        text::{ago, availability, response_text, span},
+    },
 };
 
 const VOTE: &str = "Vote";
@@ -241,7 +244,8 @@ pub(super) fn no_voters(report: &Report) -> Option<Finding> {
 /// Returns the steps that make a node without records the first voter.
 fn found_quorum(id: NodeId, cluster_id: &str, file: &str) -> [Step; 4] {
     let format = format!(
-        "kraftd storage format --standalone --cluster-id={} -c {}",
+        "{} storage format --standalone --cluster-id={} -c {}",
+        installation::program(),
         shell_word(cluster_id),
         shell_word(file)
     );

@@ -7,6 +7,7 @@ use super::{Code, Finding, Step, named};
 use crate::{
     client::probe::id_offset,
     config::Voter,
+    installation,
     log::adopted,
     status::{Report, VoterReport},
 };
@@ -148,7 +149,11 @@ pub(super) fn old_ids(report: &Report) -> Option<Finding> {
     let [stop, start] =
         ["Stop", "Start"].map(|verb| Step::new(format!("{verb} node {id}.")).on(&[id]));
     let restart = Step::new(format!("Restart node {id}. It then adopts itself.")).on(&[id]);
-    let adopt = Step::new("Adopt it.").run(format!("kraftd adopt {}", shell_word(file)));
+    let adopt = Step::new("Adopt it.").run(format!(
+        "{} adopt {}",
+        installation::program(),
+        shell_word(file)
+    ));
     let set = Step::new(format!("Set these lines in {file}."))
         .on(&[id])
         .line(format!("node.id={}", id.0.saturating_add(offset)))

@@ -6,10 +6,10 @@ use kraftd_protocol::NodeId;
 use serde::Serialize;
 
 use super::Code;
-use crate::status::Level;
+use crate::{installation, status::Level};
 
 /// The page that explains each code, and has the procedures.
-const PAGE: &str = "docs/TROUBLESHOOTING.md";
+const PAGE: &str = "TROUBLESHOOTING.md";
 /// Begins each line of a printed finding that is to be copied as it stands. Such a line must not be wrapped.
 pub(crate) const VERBATIM: &str = "        ";
 
@@ -126,7 +126,8 @@ impl Step {
 
     /// Returns the step that names a procedure of the manual. `detail` continues its sentence.
     pub(super) fn follow(heading: &str, detail: &str) -> Step {
-        Step::new(format!("Follow \"{heading}\" in {PAGE}{detail}."))
+        let section = installation::section(heading, PAGE);
+        Step::new(format!("Follow {section}{detail}."))
     }
 
     pub(super) fn on(mut self, nodes: &[NodeId]) -> Step {
@@ -177,7 +178,7 @@ fn remedy(code: Code, steps: &[Step]) -> String {
             lines.extend(copied.map(|it| format!("{verbatim}{it}")));
         }
     }
-    lines.push(format!("More: {PAGE}#{code}"));
+    lines.push(format!("More: {}#{code}", installation::page(PAGE)));
     lines.join("\n")
 }
 

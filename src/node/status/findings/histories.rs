@@ -5,7 +5,10 @@ use kraftd_protocol::{NodeId, Offset};
 use kraftd_raft::{RefusedLog, needed_logs};
 
 use super::{Code, Finding, Step, commands::at_address, named, plural};
-use crate::status::{Report, VoterReport};
+use crate::{
+    installation,
+    status::{Report, VoterReport},
+};
 
 const RECOVER: &str = "Recover a lost majority";
 
@@ -133,8 +136,9 @@ fn choose_a_log(
     ];
     if has_topics {
         let compare =
-            Step::new("Check whether this quorum has your newest changes. Format nothing.")
-                .run(format!("kraftd history{}", report.options));
+            Step::new("Check whether this quorum has your newest changes. Format nothing.").run(
+                format!("{} history{}", installation::program(), report.options),
+            );
         return finding
             .first([compare])
             .when("If changes are missing", [keep])

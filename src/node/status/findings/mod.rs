@@ -2,6 +2,9 @@
 //!
 //! A cause is one [`Finding`], however many nodes and partitions suffer from it. The worst findings come first, and
 //! those of one level in the order in which to work on them. Those that only need time come later, and notices last.
+//!
+//! Remedies are steps with complete commands, so the text, the JSON, the web page and the tests read the same data. A
+//! line in a log grows stale, so the log names only the safe remedy.
 
 mod broker_disks;
 mod brokers;

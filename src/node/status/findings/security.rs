@@ -4,7 +4,10 @@ use kraftd_base::words::shell_word;
 use kraftd_protocol::NodeId;
 
 use super::{Code, Finding, Step, named};
-use crate::status::{Report, VoterReport};
+use crate::{
+    installation,
+    status::{Report, VoterReport},
+};
 
 /// `what` says how these controllers have refused. `ids` is empty if they are bootstrap servers.
 pub(super) fn refusal(what: String, ids: &[NodeId], report: &Report) -> Finding {
@@ -26,8 +29,11 @@ pub(super) fn refusal(what: String, ids: &[NodeId], report: &Report) -> Finding 
          you have changed."
     );
     let check = report.file_node_id.map(|_| {
-        Step::new("Check the file of this node.")
-            .run(format!("kraftd check {}", shell_word(&report.file)))
+        Step::new("Check the file of this node.").run(format!(
+            "{} check {}",
+            installation::program(),
+            shell_word(&report.file)
+        ))
     });
     Finding::new(Code::SecurityMismatch, what)
         .first([Step::new(action).on(ids)])
@@ -66,8 +72,11 @@ pub(super) fn expiring_certificates(report: &Report) -> Option<Finding> {
 }
 
 fn renewal(what: String, ids: &[NodeId]) -> Finding {
-    let action = "Renew each such certificate, as \"Renew a certificate\" in docs/SECURITY.md says. \
-                  Restart no node before that: its open connections survive the expiry. A broker \
-                  keeps its old certificate, so then restart each node with both roles, one at a time.";
+    let action = format!(
+        "Renew each such certificate, as {} says. Restart no node before that: its open \
+         connections survive the expiry. A broker keeps its old certificate, so then restart each \
+         node with both roles, one at a time.",
+        installation::section("Renew a certificate", "SECURITY.md")
+    );
     Finding::new(Code::CertificateExpires, what).first([Step::new(action).on(ids)])
 }

@@ -3,6 +3,9 @@
 //!
 //! One thread starts the child, sends it the beans every second, and starts it again if it ends or hangs. No other
 //! thread waits for this one, and the node only logs what the child prints.
+//!
+//! The child is written in Java because JMX needs Java's RMI and serialization, and because Java's agent obeys all
+//! options for security. It only receives numbers.
 
 mod child;
 

@@ -50,6 +50,12 @@ pub fn new_command(program: impl AsRef<OsStr>) -> Command {
     for (name, _) in removed_variables() {
         command.env_remove(name);
     }
+
+    // Messages name kraftd by its path unless it is in `PATH`. That must not depend on the developer's machine.
+    let (path, built) = (env::var_os("PATH"), env::var_os("CARGO_BIN_EXE_kraftd"));
+    let folder = built.and_then(|it| Some(Path::new(&it).parent()?.to_owned()));
+    let folders = path.iter().flat_map(env::split_paths).chain(folder);
+    command.env("PATH", env::join_paths(folders).expect("a path"));
     command
 }
 
