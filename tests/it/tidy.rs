@@ -5,12 +5,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use regex::Regex;
 use testing::{
     kafka::{NEWEST_VERSION, RELEASE},
     repository, samples,
 };
 
-/// A row of the table of modules in docs/ARCHITECTURE.md.
+/// A row of the table of modules in src/README.md.
 struct Module {
     name: String,
     /// Whether the same inputs always lead to the same outputs.
@@ -19,7 +20,7 @@ struct Module {
 }
 
 /// Every module may use these.
-const FOR_ALL: [&str; 2] = ["time", "words"];
+const FOR_ALL: [&str; 3] = ["installation", "time", "words"];
 
 /// The crates that make every decision.
 const CORE: [&str; 6] = [
@@ -54,7 +55,7 @@ const OUTSIDE_TABLE: [(&str, &str); 13] = [
 const PURE_FILES: [&str; 3] = ["/log/recovery.rs", "/log/loss.rs", "/zookeeper/convert/"];
 
 fn modules() -> Vec<Module> {
-    let page = fs::read_to_string(repository("docs/ARCHITECTURE.md")).expect("a readable page");
+    let page = fs::read_to_string(repository("src/README.md")).expect("a readable page");
     let (_, below) = page
         .split_once("| module | content | uses |")
         .expect("the table");
@@ -294,10 +295,7 @@ fn modules_import_only_what_the_table_allows() {
             }
         }
     }
-    assert_none(
-        "dependencies point one way (docs/ARCHITECTURE.md)",
-        breaches,
-    );
+    assert_none("dependencies point one way (src/README.md)", breaches);
 }
 
 /// Cargo cannot check these arrows, because they begin or end inside a crate.
@@ -451,8 +449,12 @@ fn pages() -> Vec<PathBuf> {
         "README.md",
         "CHANGELOG.md",
         "CONTRIBUTING.md",
+        "src/README.md",
         "tests/BUG-BANK.md",
+        "tests/DEVIATIONS.md",
         "tests/FAULTS.md",
+        "tests/SUITES.md",
+        "tests/TWINS.md",
     ];
     pages.chain(others.map(repository)).collect()
 }
@@ -461,11 +463,13 @@ fn pages() -> Vec<PathBuf> {
 fn has_heading(page: &Path, anchor: &str) -> bool {
     let text = fs::read_to_string(page).expect("a readable page");
     let mut headings = text.lines().filter(|line| line.starts_with('#'));
-    headings.any(|heading| {
-        let mut words = heading.trim_start_matches('#').trim().to_lowercase();
-        words.retain(|letter| letter.is_alphanumeric() || " -_".contains(letter));
-        words.replace(' ', "-") == anchor
-    })
+    headings.any(|heading| anchor_of(heading.trim_start_matches('#')) == anchor)
+}
+
+fn anchor_of(heading: &str) -> String {
+    let mut words = heading.trim().to_lowercase();
+    words.retain(|letter| letter.is_alphanumeric() || " -_".contains(letter));
+    words.replace(' ', "-")
 }
 
 #[test]
@@ -488,6 +492,49 @@ fn every_link_in_the_docs_leads_to_a_file() {
         }
     }
     assert_none("links lead somewhere", breaches);
+}
+
+/// Messages name sections, and comments name pages.
+#[test]
+fn the_code_names_only_pages_and_sections_that_exist() {
+    let mut files = Vec::new();
+    for folder in ["src", "tests", "benches"] {
+        collect(&repository(folder), &mut files);
+    }
+    let others = ["charts/kraftd/alerts.yml", "examples/containers/Dockerfile"];
+    files.extend(others.map(repository));
+    let link = Regex::new(r"\b((?:docs|tests)/[A-Z-]+\.md)(?:#([a-z0-9-]+))?").expect("a pattern");
+    let section = Regex::new(r#"section\(\s*"(.+)",\s*"([A-Z-]+\.md)""#).expect("a pattern");
+
+    let mut breaches = Vec::new();
+    for file in files {
+        let text = fs::read_to_string(&file).expect("a readable file");
+        let links = link.captures_iter(&text).map(|it| {
+            let anchor = it.get(2).map(|anchor| anchor.as_str().to_owned());
+            (repository(&it[1]), anchor)
+        });
+        let sections = section
+            .captures_iter(&text)
+            .map(|it| (samples::path(&it[2]), Some(anchor_of(&it[1]))));
+        for (page, anchor) in links.chain(sections) {
+            if !page.exists() || anchor.as_ref().is_some_and(|it| !has_heading(&page, it)) {
+                breaches.push(format!("{}: {} {anchor:?}", file.display(), page.display()));
+            }
+        }
+    }
+    assert_none("the code leads to the manual", breaches);
+}
+
+#[test]
+fn the_docs_list_each_of_our_tagged_fields() {
+    let code = fs::read_to_string(repository("src/protocol/own_tags.rs")).expect("the list");
+    let page = fs::read_to_string(samples::path("APIS.md")).expect("a readable page");
+    let constants = code.lines().filter_map(|line| line.split_once(": u32 = "));
+    let declared = Vec::from_iter(constants.map(|(_, tag)| tag.replace(['_', ';'], "")));
+    let (_, table) = page.split_once("| tag |").expect("the table");
+    let rows = table.lines().skip(2).take_while(|it| it.starts_with('|'));
+    let listed = Vec::from_iter(rows.filter_map(|row| row.split(' ').nth(1)));
+    assert_eq!(declared, listed);
 }
 
 /// Returns the places in `files` whose line `is_wrong`. This file is left out, because it names what is wrong.

@@ -14,7 +14,7 @@ fn metadata_scripts() {
 #[test]
 fn differences_from_kafka_are_shown_by_scripts() {
     let root = testing::repository("");
-    let table = fs::read_to_string(root.join("docs/DIFFERENCES.md")).expect("the table");
+    let table = fs::read_to_string(root.join("tests/DEVIATIONS.md")).expect("the table");
     let has_tests = |block: &&str| {
         block
             .lines()

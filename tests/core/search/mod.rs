@@ -1,4 +1,4 @@
-//! Searches the orders of events in small quorums one by one, instead of relying on chance. See docs/TESTING.md.
+//! Searches the orders of events in small quorums one by one, instead of relying on chance. See tests/SUITES.md.
 
 mod apart;
 mod explore;

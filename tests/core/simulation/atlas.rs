@@ -142,7 +142,7 @@ const RULES: &[Rule] = &[
 
 const INTRODUCTION: &str = "# Faults and invariants
 
-What can go wrong in a quorum, what must hold all the same, and where the [simulation](../docs/TESTING.md#the-simulation) covers
+What can go wrong in a quorum, what must hold all the same, and where the [simulation](SUITES.md#the-simulation) covers
 it. Faults have the names in `tests/core/simulation/nemesis.rs`. In the runs of `cargo test-optimised`, each fault must have an
 effect, and everything in the last column must happen. This page is generated from `tests/core/simulation/atlas.rs`, and a
 test checks that every place exists.

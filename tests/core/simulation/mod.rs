@@ -1,5 +1,5 @@
 //! Simulates whole quorums: seeded faults, invariants that are checked after every event, and convergence after the
-//! last fault. docs/TESTING.md describes how to replay a seed.
+//! last fault. CONTRIBUTING.md describes how to replay a seed.
 
 mod admin;
 mod atlas;

@@ -214,7 +214,7 @@ impl World {
         };
         let voters = newest_voters(&self.nodes[&leader]).into_iter();
         let voter = voters.choose(&mut self.rng).expect("a leader has voters");
-        // The others would draw a second id. "The identity of peers" in docs/ARCHITECTURE.md states this limit.
+        // The others would draw a second id. raft/identity/judge.rs states this limit.
         let has_history_id = |id| {
             self.nodes[&id]
                 .disk

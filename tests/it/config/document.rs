@@ -54,12 +54,26 @@ fn table(usage: Usage) -> String {
     for BrokerKey { key, .. } in explained {
         text += &format!("- `{}`: {}\n", key.name, key.documentation);
     }
-    let names = Vec::from_iter(
-        others
-            .iter()
-            .map(|BrokerKey { key, .. }| format!("`{}`", key.name)),
-    );
-    format!("{text}- {}\n", names.join(", "))
+
+    // Neighbours with the same prefix share a line, and so do all keys whose prefix is rare.
+    let prefix = |it: &BrokerKey| {
+        let parts = if it.key.name.starts_with("group.") {
+            2
+        } else {
+            1
+        };
+        Vec::from_iter(it.key.name.split('.').take(parts))
+    };
+    let (mut groups, rare): (Vec<_>, Vec<_>) = others
+        .chunk_by(|one, next| prefix(one) == prefix(next))
+        .partition(|group| group.len() > 3);
+    let rare = rare.concat();
+    groups.push(&rare);
+    for group in groups {
+        let names = Vec::from_iter(group.iter().map(|it| format!("`{}`", it.key.name)));
+        text += &format!("- {}\n", names.join(", "));
+    }
+    text
 }
 
 /// Documented variables without the prefix of kraftd or Kafka.

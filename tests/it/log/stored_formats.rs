@@ -1,5 +1,5 @@
-//! Starts quorums from directories that earlier builds wrote. docs/STORAGE.md describes the formats, and how to add
-//! one.
+//! Starts quorums from directories that earlier builds wrote. docs/STORAGE.md lists the formats, and CONTRIBUTING.md
+//! says how to add one.
 
 use std::{fs, path::PathBuf, time::Duration};
 

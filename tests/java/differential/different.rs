@@ -1,4 +1,4 @@
-//! Requests that kraftd answers otherwise on purpose. Each names what tells of it in `docs/DIFFERENCES.md`. They come
+//! Requests that kraftd answers otherwise on purpose. Each names what tells of it in `tests/DEVIATIONS.md`. They come
 //! last, since the two clusters do not agree after them.
 
 use kraftd::protocol::messages::{broker_registration, envelope};

@@ -54,11 +54,11 @@ fn responses_and_metadata_equal_those_of_java() {
     );
     let prepared = [&mut at_java, &mut at_ours].map(different::prepare);
     assert_eq!(prepared[0], prepared[1]);
-    let table = include_str!("../../../docs/DIFFERENCES.md");
+    let table = include_str!("../../DEVIATIONS.md");
     for (row, (name, version, request)) in different::CASES {
         assert!(
             table.contains(row),
-            "docs/DIFFERENCES.md has no row `{row}`"
+            "tests/DEVIATIONS.md has no row `{row}`"
         );
         let expected = at_java.ask(*version, &request(&at_java));
         let answered = at_ours.ask(*version, &request(&at_ours));
@@ -106,7 +106,7 @@ fn lines_apart(expected: &str, answered: &str) -> Vec<String> {
 
 /// The committed records, one a line, without those that come by the clock or describe a process. Those of a batch are
 /// sorted, because Java writes many of them in the order of a hash table. Empty transactions are left out: kraftd
-/// writes them after changes of `min.insync.replicas` (docs/DIFFERENCES.md).
+/// writes them after changes of `min.insync.replicas` (tests/DEVIATIONS.md).
 fn committed(cluster: &Cluster, world: &mut World) -> String {
     let batches = metadata_log::fetch(cluster.controllers[0].port, &cluster.cluster_id);
     let mut acls = 0;

@@ -1,6 +1,6 @@
 //! Brokers that stop while others register, are fenced and unfenced, and fall behind: random histories, the same ones
 //! for a Java controller and for ours. A broker may end only when all active brokers know the new leaders of its
-//! partitions. The two may disagree about the moment, by the two rules that `docs/DIFFERENCES.md` has; and about
+//! partitions. The two may disagree about the moment, by the two rules that `tests/DEVIATIONS.md` has; and about
 //! nothing else.
 
 use std::{env, ops::Range};
@@ -94,7 +94,7 @@ fn brokers_get_permission_to_stop_when_java_gives_it() {
     eprintln!("{apart:?}");
     assert!(
         apart.java_first > 0 && apart.ours_first > 0,
-        "a row of docs/DIFFERENCES.md was not seen: {apart:?}"
+        "a row of tests/DEVIATIONS.md was not seen: {apart:?}"
     );
 }
 

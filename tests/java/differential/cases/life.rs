@@ -98,7 +98,7 @@ pub const CASES: &[Case] = &[
     ("preferred election, oldest version", 0, |_| {
         elect(0, Some(&[("a", &[1])]))
     }),
-    // Reassignment. With a minimum of 1 no replica is eligible that leaves: docs/DIFFERENCES.md tells of those that
+    // Reassignment. With a minimum of 1 no replica is eligible that leaves: tests/DEVIATIONS.md tells of those that
     // are.
     ("one replica is enough", 1, |_| {
         let one = [("min.insync.replicas", SET, Some("1"))];
@@ -446,7 +446,7 @@ pub const CASES: &[Case] = &[
     ("reassignment to a cordoned broker", 1, |_| {
         reassign("a", 0, Some(&[103]), true)
     }),
-    // kraftd asks for the directory of a replica that was not reported: docs/DIFFERENCES.md.
+    // kraftd asks for the directory of a replica that was not reported: tests/DEVIATIONS.md.
     ("directory of a fenced broker", 0, |w| {
         assign_dirs((104, w.epoch(104)), directory(104), w.topic("half"), 0)
     }),
@@ -466,7 +466,7 @@ pub const CASES: &[Case] = &[
         heartbeat((103, w.epoch(103)), CAUGHT_UP, false, false).into()
     }),
     ("unclean election", 2, |_| {
-        // Not of a-0, which kraftd holds: docs/DIFFERENCES.md.
+        // Not of a-0, which kraftd holds: tests/DEVIATIONS.md.
         elect(1, Some(&[("a", &[1, 2, 3]), ("b", &[0])]))
     }),
     ("unclean election of all", 2, |_| elect(1, None)),

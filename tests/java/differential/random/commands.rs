@@ -1,6 +1,6 @@
 //! Makes up commands: mostly valid ones, about few topics, brokers and users, so that they concern each other.
 //!
-//! Left out is what `docs/DIFFERENCES.md` describes, and what the controller chooses at random: the replicas of topics
+//! Left out is what `tests/DEVIATIONS.md` describes, and what the controller chooses at random: the replicas of topics
 //! that are created without an assignment.
 
 use std::{collections::BTreeMap, mem, ops::RangeInclusive};
