@@ -5,6 +5,8 @@
 use std::{
     env, fs, io,
     path::{Path, PathBuf},
+    thread,
+    time::{Duration, Instant},
 };
 
 use kraftd::{
@@ -156,7 +158,16 @@ fn own_server(path: &Path) -> Option<Owned> {
     processes.find(|process| !process.is_foreign())
 }
 
-fn find() -> Outcome<NodeFile> {
+/// Returns when a controller runs on this machine, or after `limit`.
+pub fn wait_for_controller(limit: Duration) {
+    let began = Instant::now();
+    while controllers().is_empty() && began.elapsed() < limit {
+        thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Returns the running servers of kraftd, or else Java's controllers.
+fn controllers() -> Vec<Server> {
     let mut servers = running_servers::servers(Kind::Kraftd);
     if servers.is_empty() {
         servers = running_servers::servers(Kind::Java);
@@ -165,8 +176,13 @@ fn find() -> Outcome<NodeFile> {
                 .is_ok_and(|node| node.roles.contains("controller"))
         });
     }
-    let (running, hidden): (Vec<_>, Vec<_>) =
-        servers.into_iter().partition(Server::names_configuration);
+    servers
+}
+
+fn find() -> Outcome<NodeFile> {
+    let (running, hidden): (Vec<_>, Vec<_>) = controllers()
+        .into_iter()
+        .partition(Server::names_configuration);
     let running = running.into_iter().filter_map(|server| {
         Some(NodeFile {
             process: Some(Owned::of(&server)?),

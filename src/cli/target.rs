@@ -17,10 +17,13 @@ use kraftd::{
     console::complain,
     failure::{Failure, Outcome, fail},
     inspect::{ReadError, Replica, Start, cluster_id_of, options_of, options_with_minimum},
+    installation,
     machine::read_with_timeout,
     metadata::{self, ReplayHook},
+    protocol::hosts,
     protocol::node_remarks::NodeRemarks,
     status::ADDRESS_VARIABLE,
+    words::{joined, shell_word},
 };
 
 use super::{node_file, progress::Bar, variable};
@@ -140,6 +143,27 @@ impl Arguments {
             )
         })?;
         Ok(cluster)
+    }
+
+    /// Returns whether an option or a variable names the cluster. Otherwise it is that of the running controller.
+    pub fn names_cluster(&self) -> Outcome<bool> {
+        Ok(self.config.is_some() || !self.remote.servers()?.is_empty())
+    }
+
+    /// Returns another command for the user to type, which names the cluster as this one has.
+    pub fn next_command(&self, cluster: &Cluster, words: &str) -> String {
+        let mut options = Vec::new();
+        if let Some(file) = &self.config {
+            options.extend(["-c".to_owned(), file.display().to_string()]);
+        } else if !self.remote.bootstrap_controller.is_empty() {
+            let servers = self.remote.bootstrap_controller.iter();
+            let addresses = joined(servers.map(|(host, port)| hosts::host_port(host, *port)));
+            options.extend(["--bootstrap-controller".to_owned(), addresses]);
+        }
+
+        let options = options.iter().chain(&cluster.options);
+        let options = String::from_iter(options.map(|it| format!(" {}", shell_word(it))));
+        format!("{} {words}{options}", installation::program())
     }
 
     /// Returns the controllers that the arguments name, whatever their cluster id is.

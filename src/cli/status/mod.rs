@@ -27,7 +27,7 @@ use kraftd::{
 
 use super::{
     duration,
-    node_file::HOW_TO_NAME,
+    node_file::{self, HOW_TO_NAME},
     output,
     progress::Bar,
     target::{self, Cluster},
@@ -37,6 +37,8 @@ use super::{
 const SECOND_TIMEOUT: Duration = Duration::from_secs(8);
 /// `--wait` doubles the timeout up to this, while voters are too slow for it.
 const MAX_RESPONSE_TIMEOUT: Duration = Duration::from_secs(32);
+/// How long `--wait` looks for a process. A start script with `-daemon` returns before that of its node exists.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
@@ -135,6 +137,9 @@ fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
         .timeout
         .filter(|_| !arguments.wait)
         .unwrap_or(RESPONSE_TIMEOUT);
+    if arguments.wait && !arguments.target.names_cluster()? {
+        node_file::wait_for_controller(START_TIMEOUT);
+    }
     let cluster = arguments.target.any_cluster("status", timeout)?;
     let (report, missing) = match arguments.wait {
         true => wait(&cluster, arguments.timeout)?,
@@ -246,8 +251,9 @@ fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<S
                     .and_then(|it| it.what.lines().next());
                 bar.describe(first.map_or(missing, str::to_owned));
             }
-            // The report is older than the look at the brokers.
-            Ok((_, None)) if brokers.metadata.is_some() => {
+            // The report is older than the look at the brokers. And a node that was starting had no socket yet when the
+            // report began.
+            Ok((report, None)) if brokers.metadata.is_some() || report.node_error.is_some() => {
                 return Ok((ask(cluster, timeout)?, None));
             }
             Ok(result) => return Ok(result),

@@ -5,6 +5,8 @@ use std::{
     net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Stdio},
+    thread,
+    time::Duration,
 };
 
 use kraftd::server::signals;
@@ -12,8 +14,9 @@ use rustix::{
     fs::{CWD, FileType, Mode, mknodat},
     process::{Pid, Signal, kill_process},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use testing::{
+    isolate,
     kafka::RELEASE,
     limit::{RunInTime, WaitInTime, in_time},
     process::new_command,
@@ -299,6 +302,23 @@ fn a_daemon_detaches_from_its_terminal_and_pipes() {
     // The process may still be a zombie, whose command line is empty.
     let left = fs::read_to_string(process.join("cmdline")).unwrap_or_default();
     assert_eq!(left, "", "it has ended");
+}
+
+/// With `-daemon`, the script returns before the process of the node exists.
+#[test]
+fn status_waits_for_a_node_that_is_about_to_start() {
+    isolate!();
+    let site = formatted(74);
+    let mut status = home::kraftd(&["status", "--wait", "--json"]);
+    let status = status.current_dir("/").stdout(Stdio::piped()).spawn();
+    // Otherwise the node might be there when the command first looks.
+    thread::sleep(Duration::from_millis(500));
+    assert!(site.typed(&[START, "-daemon", FILE]).status.success());
+
+    let output = in_time(|| status.and_then(Child::wait_with_output)).expect("runs");
+    let report: Value = serde_json::from_slice(&output.stdout).expect("a report");
+    assert_eq!(report["findings"], json!([]), "{report:#}");
+    assert!(report["node"].is_object(), "{report:#}");
 }
 
 #[test]

@@ -145,6 +145,10 @@ fn brokers_down(down: &[NodeId], waiting: &Offline, commands: &Commands) -> Find
         .map(|id| format!("Broker {id} is not registered."));
     let what = Vec::from_iter(fenced.into_iter().chain(gone)).join("\n");
     let mut finding = Finding::new(Code::BrokersDown, what).at(level_of_brokers(waiting.health));
+    // An operator may have stopped them on purpose.
+    let all = waiting.health.overview.brokers.iter();
+    let modes = all.filter(|it| down.contains(&it.id));
+    finding.add_effects(modes.filter_map(|it| Some(format!("Broker {} is {}.", it.id, it.mode?))));
     finding.add_outages(waiting.reasons());
     // Where unclean elections are allowed, the first replica to start leads.
     let awaited = waiting.awaited();
