@@ -1,7 +1,10 @@
 //! Copies the committed log of a running quorum from its leader, as an observer does: the snapshot that the log
 //! continues, then the log, up to the high watermark at the time of the request.
 
-use std::time::Duration;
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use kraftd_protocol::{
@@ -33,6 +36,9 @@ const FETCH_SNAPSHOT_VERSION: i16 = 1;
 
 /// How long to wait for a controller while its log is read.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A leader deletes a snapshot before it moves the start of its log. A reader waits so long for that.
+const DELETION_TIME: Duration = Duration::from_secs(3);
 
 /// Maximum number of bytes in a FetchSnapshot response.
 const CHUNK_BYTES: i32 = 1 << 20;
@@ -169,12 +175,13 @@ impl RemoteLog {
 
     /// Moves to the oldest record of the leader, and returns the snapshot before it.
     pub fn seek_oldest(&mut self) -> Result<Option<OffsetAndEpoch>, RequestError> {
-        let mut missing = None;
+        let began = Instant::now();
         while let Some(newest) = self.seek_newest()? {
-            let start = self.log_start(newest.epoch)?;
-            if missing == Some(start) {
+            if began.elapsed() > DELETION_TIME {
                 return Ok(Some(newest));
             }
+
+            let start = self.log_start(newest.epoch)?;
             // A Fetch at offset 0 gets the newest snapshot. The record there is a LeaderChange, which the state does
             // not need.
             self.at = OffsetAndEpoch {
@@ -187,8 +194,8 @@ impl RemoteLog {
             if self.snapshot_size(start).is_ok() {
                 return Ok(Some(start));
             }
-            // The leader may have deleted that snapshot just now. Its log then begins at the next one.
-            missing = Some(start);
+            // The leader is deleting that snapshot. Its log will then begin at the next one.
+            thread::sleep(Duration::from_millis(20));
         }
         Ok(None)
     }

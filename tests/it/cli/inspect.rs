@@ -6,6 +6,7 @@ use std::{
     net::{TcpListener, TcpStream},
     os::unix::fs::PermissionsExt,
     process::Output,
+    thread,
     time::Duration,
 };
 
@@ -511,6 +512,34 @@ fn the_history_by_address_begins_before_the_newest_snapshot() {
     wait_until("the first topic has left the log", || {
         let said = remote(&cluster, "history --topic first");
         said.stdout.is_empty() && said.status.success()
+    });
+}
+
+/// With these limits, the leader deletes its oldest snapshot many times a second.
+#[test]
+fn the_history_by_address_stays_long_while_the_leader_deletes_snapshots() {
+    let limits = [
+        "metadata.log.max.record.bytes.between.snapshots=200",
+        "metadata.max.retention.bytes=100000",
+    ];
+    let (cluster, _) = start(1, &limits);
+    let write = |number: usize| {
+        cluster.write("padding", &format!("{number:0200}"));
+        // If snapshots were far apart, one deletion could rightly take most of the log.
+        if number.is_multiple_of(50) {
+            wait_for_snapshot(&cluster);
+        }
+    };
+    (0..400).for_each(write);
+
+    thread::scope(|scope| {
+        let writer = scope.spawn(|| (400..1_400).for_each(write));
+        while !writer.is_finished() {
+            let said = remote(&cluster, "history");
+            // A snapshot that is deleted during its download is an error, which says to try again.
+            let changes = text(&said.stdout).lines().count();
+            assert!(changes > 20 || !said.status.success(), "{said:?}");
+        }
     });
 }
 
