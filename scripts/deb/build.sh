@@ -27,7 +27,7 @@ cp -R "$files"/examples/* "$docs/examples"
 cp -R "$files/charts" "$docs"
 cp "$files"/docs/*.png "$files"/docs/*.svg "$docs"
 for page in "$files"/*.md "$files"/docs/*.md "$files"/tests/*.md; do
-    sed -E 's#\]\((\.\./|docs/|tests/)+#](#g' "$page" >"$docs/${page##*/}"
+    sed -E 's#\]\((\.\./|docs/|tests/)+#](#g; s#\]\(LICENSE\)#](copyright)#' "$page" >"$docs/${page##*/}"
 done
 sed -i 's|manual: docs/|manual: /usr/share/doc/kraftd/|' "$docs/examples/prometheus/alerts.yml"
 install -m 644 scripts/deb/copyright "$docs"

@@ -7,6 +7,7 @@ use kraftd::{
     config::Identity,
     console::say,
     failure::{Outcome, fail},
+    installation,
     log::adopted::Adoption,
     machine::advice_for_owner,
     supervisor::{other_voters, stored_node::StoredNode},
@@ -148,7 +149,8 @@ fn advise_after_return(node: &StoppedNode) {
         .filter(|kafka| install_scripts::are_installed(kafka.home()))
     {
         say!(
-            "First restore Kafka's own scripts: kraftd install-scripts --undo {}",
+            "First restore Kafka's own scripts: {} install-scripts --undo {}",
+            installation::program(),
             shell_word(kafka.home().display())
         );
     }

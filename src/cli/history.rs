@@ -138,8 +138,8 @@ pub fn run(arguments: &Arguments) -> Outcome {
              `kraftd history` also shows older changes and users."
         ),
         _ => complain!(
-            "The history of this controller goes back to {since}. If it is stopped, later changes are missing. \
-             A controller records users only while it is active, so the other controllers may know more of them."
+            "The history of this controller goes back to {since}. It ends when the controller stops. \
+             Only the controller that was active knows the user of a change. If a line has no user, ask the others."
         ),
     }
     Ok(())

@@ -11,7 +11,7 @@ use kraftd::{
     console::say,
     failure::{Outcome, fail},
     files::write_private,
-    inspect, installation,
+    inspect,
     log::zookeeper::{Format, Note},
     protocol::NodeId,
     security::Secret,
@@ -24,7 +24,8 @@ use kraftd::{
 
 use super::progress::Bar;
 
-const STEPS: &str = "
+const STEPS: &str = "\
+The steps, which ZOOKEEPER.md in the manual explains:
   1. On each broker, while the cluster runs:
        kraftd import-zookeeper --check FILE --voters VOTERS --new-files DIR
   2. Stop all brokers. Then, on one of them:
@@ -46,13 +47,8 @@ const POINT_OF_NO_RETURN: &str = "\
 Point of no return: the first start of a broker in KRaft mode. Until then, --undo on each broker brings the old
 cluster back. Prepare all nodes with this import before you start one.";
 
-fn steps() -> String {
-    let page = installation::page("ZOOKEEPER.md");
-    format!("The steps, which {page} explains:{STEPS}")
-}
-
 #[derive(clap::Args)]
-#[command(after_help = steps(), group = ArgGroup::new("step").required(true))]
+#[command(after_help = STEPS, group = ArgGroup::new("step").required(true))]
 pub struct Arguments {
     /// The old file of a broker. Add the files of brokers that have another password.encoder.secret. With --prepare and
     /// --undo: the new file of this node.

@@ -17,7 +17,7 @@ use kraftd::{
     config::Identity,
     console::{complain, say},
     failure::{Outcome, fail},
-    files,
+    files, installation,
     machine::running_servers::{self, Kind},
     supervisor::{
         as_owner,
@@ -38,6 +38,8 @@ const KEPT: &str = ".kafka-original";
 
 /// The directory of the binary. `kraftd.sh` looks for it there.
 const LIBEXEC: &str = "libexec";
+/// The link in that folder through which the installed program finds the manual.
+const MANUAL: &str = "docs";
 
 /// The script through which the other scripts find the binary. Kafka has no files with these names.
 const FINDER: &str = include_str!("../../bin/kraftd.sh");
@@ -242,6 +244,7 @@ fn install(dir: &Path) -> Outcome {
             .and_then(|()| symlink("../../kraftd", &java));
         created.map_err(|error| format!("cannot create {}: {error}", java.display()))?;
     }
+    link_manual(&libexec.join(MANUAL))?;
     say!("{LIBEXEC}/kraftd: kraftd {}", env!("CARGO_PKG_VERSION"));
     for script in &scripts {
         let name = script.name();
@@ -256,7 +259,8 @@ fn install(dir: &Path) -> Outcome {
     let shown = shell_word(dir.display());
     say!(
         "From their next start, controllers run on kraftd. Brokers still run on Kafka. To revert this, restart each \
-         controller with KRAFTD=off, and then run `kraftd install-scripts --undo {shown}`."
+         controller with KRAFTD=off, and then run `{} install-scripts --undo {shown}`.",
+        installation::program()
     );
     warn_about_java_nodes(dir);
     Ok(())
@@ -351,6 +355,17 @@ fn warn_about_java_nodes(dir: &Path) {
     }
 }
 
+fn link_manual(link: &Path) -> Outcome {
+    // The installed program may run this command, too. Its manual is then behind that link.
+    let manual = installation::folders().and_then(|it| it.manual.canonicalize().ok());
+    if let Some(manual) = manual {
+        remove(link)?;
+        symlink(manual, link)
+            .map_err(|error| format!("cannot create {}: {error}", link.display()))?;
+    }
+    Ok(())
+}
+
 fn undo(dir: &Path) -> Outcome {
     let scripts = scripts(&dir.join("bin"))?;
     let (ours, others): (Vec<&Script>, Vec<&Script>) =
@@ -375,6 +390,7 @@ fn undo(dir: &Path) -> Outcome {
     }
     let libexec = dir.join(LIBEXEC);
     remove(&libexec.join("kraftd"))?;
+    remove(&libexec.join(MANUAL))?;
     let launcher = dir.join(installed::FOLDER);
     remove(&launcher.join("bin/java"))?;
     for folder in [launcher.join("bin"), launcher, libexec] {

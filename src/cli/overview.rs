@@ -1,7 +1,7 @@
 //! The text of `kraftd --help`, which groups the commands by task.
 
 use clap::Command;
-use kraftd::installation;
+use kraftd::{installation, words::shell_word};
 
 #[rustfmt::skip]
 const TASKS: [(&str, &[&str]); 7] = [
@@ -32,7 +32,16 @@ pub fn grouped(all: Command) -> Command {
         list += "\n";
     }
 
-    let (launcher, manual) = (installation::launcher().display(), installation::page(""));
+    let (launcher, manual) = match installation::folders() {
+        Some(it) => (
+            shell_word(it.launcher.display()),
+            it.manual.display().to_string(),
+        ),
+        None => (
+            "THE FOLDER launcher OF A PACKAGE".to_owned(),
+            "the folder docs of a package. This copy has none".to_owned(),
+        ),
+    };
     let template = format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{list}\
          {style}Switch from Java:{style:#}\n  \

@@ -7,9 +7,10 @@ use std::{
 };
 
 use kraftd_base::words::shell_word;
+use rustix::fs::{Access, access};
 
 /// The folders of the manual and of the launcher, below the root of an installation. The first pair is that of a
-/// checkout, the tarball and the image, and the second is that of the Debian package.
+/// checkout, the tarball, the image and installed scripts. The second is that of the Debian package.
 const LAYOUTS: [(&str, &str); 2] = [
     ("docs", "launcher"),
     ("share/doc/kraftd", "share/kraftd/launcher"),
@@ -19,34 +20,49 @@ const OWN_PAGE: &str = "BOTH-ROLES.md";
 
 static FOUND: OnceLock<Installation> = OnceLock::new();
 
-#[derive(Debug, PartialEq)]
 struct Installation {
     program: String,
-    manual: PathBuf,
-    launcher: PathBuf,
+    folders: Option<Folders>,
 }
 
-/// Looks for the files. The program calls this at its start, because an upgrade may move them later. Without this call,
-/// the names are those in the root of a checkout.
+#[derive(Debug, PartialEq)]
+pub struct Folders {
+    pub manual: PathBuf,
+    /// What `JAVA_HOME` must name to switch a node.
+    pub launcher: PathBuf,
+}
+
+/// Looks for the files. The program calls this at its start, because an upgrade may move them later.
 pub fn locate() {
     let Ok(executable) = env::current_exe() else {
         return;
     };
     let path = env::var_os("PATH").unwrap_or_default();
-    let is_in_path = env::split_paths(&path).any(|folder| folder.join("kraftd").is_file());
+    let can_run = |folder: PathBuf| access(folder.join("kraftd"), Access::EXEC_OK).is_ok();
+    let program = match env::split_paths(&path).any(can_run) {
+        true => "kraftd".to_owned(),
+        false => shell_word(executable.display()),
+    };
+
     // `cargo install` copies only the program, but keeps its sources.
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR"));
-    FOUND.get_or_init(|| Installation::around(&executable, sources, is_in_path));
+    let folders = Folders::around(&executable, Path::new(env!("CARGO_MANIFEST_DIR")));
+    FOUND.get_or_init(|| Installation { program, folders });
 }
 
 /// Returns the word that runs this program in the user's shell.
 pub fn program() -> &'static str {
-    &installation().program
+    FOUND.get().map_or("kraftd", |it| &it.program)
 }
 
-/// Returns the path of a page of the manual.
+/// Returns `None` if the program was copied without its package.
+pub fn folders() -> Option<&'static Folders> {
+    FOUND.get()?.folders.as_ref()
+}
+
+/// Returns the path of a page of the manual. If this host has none, the path is that within the sources.
 pub fn page(name: &str) -> String {
-    installation().manual.join(name).display().to_string()
+    let manual = folders().map_or(Path::new("docs"), |it| &it.manual);
+    manual.join(name).display().to_string()
 }
 
 /// Names a section of the manual for a sentence: `"SCRAM" in /opt/kraftd/docs/SECURITY.md`.
@@ -54,33 +70,16 @@ pub fn section(heading: &str, name: &str) -> String {
     format!("\"{heading}\" in {}", page(name))
 }
 
-/// Returns the folder that `JAVA_HOME` must name to switch a node.
-pub fn launcher() -> &'static Path {
-    &installation().launcher
-}
-
-fn installation() -> &'static Installation {
-    FOUND.get_or_init(|| Installation::around(Path::new(""), Path::new(""), true))
-}
-
-impl Installation {
-    fn around(executable: &Path, sources: &Path, is_in_path: bool) -> Installation {
-        let below = |root: &Path, (manual, launcher)| (root.join(manual), root.join(launcher));
-        let roots = executable.ancestors().skip(1).chain(sources.ancestors());
-        let (manual, launcher) = roots
-            .flat_map(|root| LAYOUTS.map(|layout| below(root, layout)))
-            .find(|(manual, _)| manual.join(OWN_PAGE).is_file())
-            .unwrap_or_else(|| below(Path::new(""), LAYOUTS[0]));
-
-        let program = match is_in_path {
-            true => "kraftd".to_owned(),
-            false => shell_word(executable.display()),
+impl Folders {
+    fn around(executable: &Path, sources: &Path) -> Option<Folders> {
+        let below = |root: &Path, (manual, launcher)| Folders {
+            manual: root.join(manual),
+            launcher: root.join(launcher),
         };
-        Installation {
-            program,
-            manual,
-            launcher,
-        }
+        let roots = executable.ancestors().skip(1).chain(sources.ancestors());
+        roots
+            .flat_map(|root| LAYOUTS.map(|layout| below(root, layout)))
+            .find(|it| it.manual.join(OWN_PAGE).is_file())
     }
 }
 
@@ -108,13 +107,10 @@ mod tests {
         }
 
         for (executable, manual, launcher) in cases {
-            let found = Installation::around(&at(executable), &at("sources/src/node"), false);
-            let expected = Installation {
-                program: at(executable).display().to_string(),
-                manual: at(manual),
-                launcher: at(launcher),
-            };
-            assert_eq!(found, expected);
+            let found = Folders::around(&at(executable), &at("sources/src/node"));
+            let (manual, launcher) = (at(manual), at(launcher));
+            assert_eq!(found, Some(Folders { manual, launcher }));
         }
+        assert_eq!(Folders::around(&at("home/kraftd"), &at("deleted")), None);
     }
 }

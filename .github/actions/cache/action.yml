@@ -6,6 +6,7 @@ runs:
     - uses: actions/cache@v4
       with:
         key: ${{ github.job }}-${{ strategy.job-index }}-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', '.cargo/*', 'tests/support/*/pom.xml') }}
+        restore-keys: ${{ github.job }}-${{ strategy.job-index }}-
         path: |
           /usr/local/cargo/registry
           target/debug

@@ -80,9 +80,10 @@ pub fn maintain(
         ));
     }
     let ids = joined(ids);
+    let [can_stop, resume] =
+        ["can-stop", "resume"].map(|it| session.next_command(&format!("broker {it} {ids}")));
     session.tell(format!(
-        "Before a stop, run `kraftd broker can-stop {ids}`. To end the maintenance, run `kraftd \
-         broker resume {ids}`."
+        "Before a stop, run `{can_stop}`. To end the maintenance, run `{resume}`."
     ));
     Ok(())
 }
@@ -107,12 +108,15 @@ pub fn resume(
         })?;
     }
     let state = session.state();
+    let cancel = |id| session.next_command(&format!("broker drain {id} --cancel"));
     report(&session, ids, |id, leaders| match state.mode(id) {
         Some(Mode::Draining) => format!(
-            "Broker {id} has no maintenance now, but is still being drained. To end that, run: kraftd broker drain {id} --cancel"
+            "Broker {id} has no maintenance now, but is still being drained. To end that, run: {}",
+            cancel(id)
         ),
         Some(mode) => format!(
-            "Broker {id} has no maintenance now, but is still {mode}. To let it get replicas again, run: kraftd broker drain {id} --cancel"
+            "Broker {id} has no maintenance now, but is still {mode}. To let it get replicas again, run: {}",
+            cancel(id)
         ),
         None if !state.brokers.is_active(id) => {
             format!("Broker {id} may lead and get replicas again, but it is down.")

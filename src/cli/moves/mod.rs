@@ -262,13 +262,17 @@ fn conclude(session: &Session, proposal: &Proposal, awaited: Option<&[Move]>) ->
 fn conclude_drain(session: &Session, ids: &BTreeSet<NodeId>) -> Outcome {
     let state = session.state();
     let Some(id) = ids.iter().find(|id| state.topics.has_replica_on(**id)) else {
+        let cancel = session.next_command(&format!("broker drain {} --cancel", joined(ids)));
         session.tell(format!(
-            "No replica is left on {}, and new topics get none there. To undo that, run: kraftd \
-             broker drain {} --cancel\n\
-             To remove a broker for good, stop it and run: kraftd broker unregister ID",
-            brokers(ids),
-            joined(ids)
+            "No replica is left on {}, and new topics get none there. To undo that, run: {cancel}",
+            brokers(ids)
         ));
+        for id in ids {
+            let unregister = session.next_command(&format!("broker unregister {id}"));
+            session.tell(format!(
+                "To remove broker {id} for good, stop it and run: {unregister}"
+            ));
+        }
         return Ok(());
     };
     Err(match state.operator_requests().avoids(*id) {

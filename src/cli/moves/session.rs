@@ -86,6 +86,11 @@ impl<'a> Session<'a> {
         })
     }
 
+    /// Returns a command about the same cluster, for the user to type.
+    pub fn next_command(&self, words: &str) -> String {
+        self.arguments.target.next_command(&self.cluster, words)
+    }
+
     pub fn state(&self) -> &State {
         self.replica.state()
     }

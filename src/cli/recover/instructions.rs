@@ -64,9 +64,10 @@ pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> 
 
 /// Says how the other nodes get an exact copy of an import, too.
 pub fn after_import(situation: &Situation) -> String {
+    let kraftd = installation::program();
     format!(
         "Node {} now has the import. Before you start a node, run this on each other controller and on each broker:\n  \
-         kraftd import-zookeeper FILE --prepare {}",
+         {kraftd} import-zookeeper FILE --prepare {}",
         situation.node_id(),
         shell_word(situation.best.dir.display())
     )
@@ -108,6 +109,7 @@ fn share_log(
     restarted: &Restarted,
     id_offset: Option<i32>,
 ) -> String {
+    let kraftd = installation::program();
     let (have, lack) = situation.others();
     let missing = situation.needed_logs().saturating_sub(1 + have.len());
     let new_id = situation
@@ -118,22 +120,22 @@ fn share_log(
         "Before you start any controller, copy this log to {missing} more of these voters: {}. A majority must have \
          it.\n   On this host:\n     scp -r {} HOST:/tmp/recovered\n   \
          On the other host (the first command leaves formatted directories alone):\n     \
-         kraftd storage format -t {} -c FILE --ignore-formatted\n     \
-         kraftd recover FILE /tmp/recovered{options} --accept-loss-from {}",
+         {kraftd} storage format -t {} -c FILE --ignore-formatted\n     \
+         {kraftd} recover FILE /tmp/recovered{options} --accept-loss-from {}",
         listed(&lack),
         shell_word(situation.metadata_log_dir().join(directory::NAME).display()),
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
         restarted.end.offset,
     );
     let start = format!(
-        "Start the controllers that have the log. `kraftd status {}` shows when they have elected a leader.",
+        "Start the controllers that have the log. `{kraftd} status {}` shows when they have elected a leader.",
         shell_word(file.display())
     );
     let start_others = match id_offset {
         Some(offset) => adopt_others(situation, offset, ""),
         None => format!(
-            "On each other controller, {MOVE_AWAY} Then run:\n     \
-             kraftd storage format -t {} -c FILE --ignore-formatted\n   \
+            "On each controller that still lacks this log, {MOVE_AWAY} Then run:\n     \
+             {kraftd} storage format -t {} -c FILE --ignore-formatted\n   \
              Then start it.",
             situation.cluster_id().unwrap_or("CLUSTER_ID"),
         ),
@@ -151,18 +153,19 @@ fn share_log(
 
 /// Returns the steps for a quorum whose voters are in the log. This node is the only voter, and the others are added.
 fn add_others(file: &Path, situation: &Situation, id_offset: Option<i32>) -> String {
+    let kraftd = installation::program();
     let others = match id_offset {
         Some(offset) => adopt_others(situation, offset, " --no-initial-controllers"),
         None => format!(
             "On each, {MOVE_AWAY} Then run:\n     \
-             kraftd storage format -t {} -c FILE --ignore-formatted --no-initial-controllers\n   \
+             {kraftd} storage format -t {} -c FILE --ignore-formatted --no-initial-controllers\n   \
              Start it, and run:\n     \
-             kraftd voter add -c FILE",
+             {kraftd} voter add -c FILE",
             situation.cluster_id().unwrap_or("CLUSTER_ID"),
         ),
     };
     format!(
-        "1. Start node {}. It is now the only voter. `kraftd status {}` shows when it is the leader. All nodes, brokers \
+        "1. Start node {}. It is now the only voter. `{kraftd} status {}` shows when it is the leader. All nodes, brokers \
          included, must have its address in controller.quorum.bootstrap.servers. Restart those that were started without it.\n\
          2. Add the other controllers one at a time. {others}\n",
         situation.node_id(),
@@ -172,10 +175,11 @@ fn add_others(file: &Path, situation: &Situation, id_offset: Option<i32>) -> Str
 
 /// Returns the steps for the other adopted nodes.
 fn adopt_others(situation: &Situation, id_offset: i32, format_options: &str) -> String {
+    let kraftd = installation::program();
     format!(
         "On each other node, move the folder __cluster_metadata-N away, if there is one, and keep it. Then run:\n     \
-         kraftd storage format -t {} -c FILE --ignore-formatted{format_options}\n     \
-         kraftd adopt FILE --id-offset {id_offset}\n   \
+         {kraftd} storage format -t {} -c FILE --ignore-formatted{format_options}\n     \
+         {kraftd} adopt FILE --id-offset {id_offset}\n   \
          Then start it.",
         situation.cluster_id().unwrap_or("CLUSTER_ID"),
     )
@@ -186,8 +190,7 @@ fn option(id_offset: Option<i32>) -> String {
 }
 
 /// The directory of a node with both roles also holds the messages.
-const MOVE_AWAY: &str =
-    "move the old directory away and keep it. If it has a folder `broker`, leave that in place.";
+const MOVE_AWAY: &str = "move its old log directory away and keep it. If it has a folder `broker`, leave that in place.";
 
 const BROKERS: &str = "\
 Brokers:

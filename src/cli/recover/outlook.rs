@@ -91,7 +91,7 @@ fn by_listings(plan: &Plan) -> String {
     if !plan.later_topics.is_empty() {
         text += &format!(
             "These topics were created after the end of this log: {}. They keep all messages, but their settings are lost.\n\
-             Set cleanup.policy again before you limit their retention, and also min.insync.replicas.\n",
+             Set their cleanup.policy and min.insync.replicas again, and only then limit their retention.\n",
             first_of(&plan.later_topics)
         );
     }

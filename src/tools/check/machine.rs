@@ -8,6 +8,7 @@ use std::{
 
 use kraftd_base::words::{listed, shell_word};
 use kraftd_node::{
+    installation,
     log::{LogError, directory, ensemble::Ensemble, meta_properties, snapshot_file},
     server::{http, listener},
     status,
@@ -242,9 +243,10 @@ fn directories<'a>(
             findings.warning(
                 node.file,
                 format!(
-                    "{} is not formatted. Run `kraftd storage format -t CLUSTER_ID -c {}{option}` with the id that all \
+                    "{} is not formatted. Run `{} storage format -t CLUSTER_ID -c {}{option}` with the id that all \
                      nodes of the cluster share.{new}",
                     metadata_log_dir.display(),
+                    installation::program(),
                     shell_word(node.file.display())
                 ),
             );

@@ -364,8 +364,9 @@ impl<'a> StoppedNode<'a> {
         {
             return fail!(
                 "The other controllers already have a leader. If they have the import, this node copies it from them \
-                 when it starts. Only format it:\n  kraftd storage format -t {} -c {}\n\
+                 when it starts. Only format it:\n  {} storage format -t {} -c {}\n\
                  If they lack it, stop them all, and prepare each.",
+                installation::program(),
                 shell_word(cluster_id),
                 shell_word(self.file.display())
             );

@@ -282,12 +282,16 @@ impl Stage {
                 self.start(&with_log);
                 self.leader();
             } else {
-                assert!(item.contains("move the old directory away"), "{said}");
+                assert!(item.contains("move its old log directory away"), "{said}");
                 for &id in &others {
                     self.keep_only_broker_folders(id);
-                    commands
-                        .iter()
-                        .for_each(|it| drop(self.type_in(id, it, &[])));
+                    for line in item.lines().skip(1) {
+                        match line.strip_prefix("     ") {
+                            Some(command) => drop(self.type_in(id, command, &[])),
+                            None if line.to_lowercase().contains("start it") => self.start(&[id]),
+                            None => panic!("an unknown step: {line}"),
+                        }
+                    }
                 }
             }
         }

@@ -81,6 +81,7 @@ impl Operator {
                 host,
                 &commands_after(&steps, "On each other node").join(" && "),
             );
+            self.run(host, START);
         }
         self.is_adopted = true;
     }
