@@ -2,7 +2,7 @@
 //!
 //! `scripts/bench.sh elections` needs a JDK and Maven (see scripts/setup.sh). Three real brokers run under each kind of
 //! controller, with each pair of waits. Arguments such as `100,250` replace the pairs: `replica.fetch.backoff.ms` and
-//! `replica.fetch.wait.max.ms`. With the argument `price`, it leaves out the elections.
+//! `replica.fetch.wait.max.ms`. The words `java`, `kraftd` and `price` choose parts.
 
 use std::{env, fs, thread, time::Duration};
 
@@ -16,8 +16,9 @@ use testing::busy_cluster::{BusyCluster, TOPIC, assignments, create};
 
 mod support;
 
-/// Kafka's defaults, and the values that docs/BROKERS.md recommends.
-const WAITS: [&str; 2] = ["1000,500", "50,100"];
+const PARTS: [&str; 3] = ["java", "kraftd", "price"];
+/// Kafka's defaults, the values that docs/BROKERS.md recommends, and shorter ones.
+const WAITS: [&str; 3] = ["1000,500", "200,200", "50,100"];
 const ELECTIONS: usize = 36;
 /// With 36 samples, the true median lies between these two, counted from 0, with a confidence of 97 %.
 const AROUND_MEDIAN: [usize; 2] = [11, 24];
@@ -35,16 +36,17 @@ fn main() {
         pairs = WAITS.map(String::from).to_vec();
     }
 
-    if !env::args().any(|word| word == "price") {
-        for kind in [Kind::Java(kafka::RELEASE), Kind::Kraftd] {
-            for pair in &pairs {
-                measure_elections(BusyCluster::of(start(kind, pair), &[]));
+    let mut parts = PARTS.to_vec();
+    parts.retain(|part| env::args().any(|word| word == *part));
+    for part in if parts.is_empty() { &PARTS } else { &parts[..] } {
+        for pair in &pairs {
+            match *part {
+                "java" => measure_elections(start(Kind::Java(kafka::RELEASE), pair)),
+                "kraftd" => measure_elections(start(Kind::Kraftd, pair)),
+                // The brokers pay the price, whatever their controller is.
+                _ => measure_price(start(Kind::Kraftd, pair)),
             }
         }
-    }
-    // The brokers pay the price, whatever their controller is.
-    for pair in &pairs {
-        measure_price(start(Kind::Kraftd, pair));
     }
 }
 
@@ -61,7 +63,8 @@ fn start(kind: Kind, waits: &str) -> Cluster {
 }
 
 /// Gives each broker in turn its leaderships back, as the preferred election after its restart does.
-fn measure_elections(mut busy: BusyCluster) {
+fn measure_elections(cluster: Cluster) {
+    let mut busy = BusyCluster::of(cluster, &[]);
     let elect = |round: usize| {
         let preferred = assignments(&busy.cluster);
         let broker = busy.cluster.brokers[round % 3].id;

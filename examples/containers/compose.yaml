@@ -23,9 +23,9 @@ x-broker-settings: &broker-settings
   KAFKA_LISTENERS: INTERNAL://:19092,HOST://:9092
   KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT,HOST:PLAINTEXT
-  # With these, producers wait much less when leaders change. docs/BROKERS.md has the price.
-  KAFKA_REPLICA_FETCH_BACKOFF_MS: 50
-  KAFKA_REPLICA_FETCH_WAIT_MAX_MS: 100
+  # With these, producers wait less when leaders change. docs/BROKERS.md has the price.
+  KAFKA_REPLICA_FETCH_BACKOFF_MS: 200
+  KAFKA_REPLICA_FETCH_WAIT_MAX_MS: 200
 
 x-controller: &controller
   image: kafka-with-kraftd

@@ -40,7 +40,7 @@ Settings are in the pod instead of a ConfigMap, so one that prevents a start sto
 {{- end }}
 {{- if has "CLUSTER_ID" $chosen }}{{ fail "Remove CLUSTER_ID from extraEnv, and set clusterId." }}{{ end }}
 
-{{- $trial := dict "default.replication.factor" 3 "min.insync.replicas" 2 "replica.fetch.backoff.ms" 50 "replica.fetch.wait.max.ms" 100 }}
+{{- $trial := dict "default.replication.factor" 3 "min.insync.replicas" 2 "replica.fetch.backoff.ms" 200 "replica.fetch.wait.max.ms" 200 }}
 {{- $trial = $root.Values.brokers.enabled | ternary $trial dict -}}
 envFrom:
   - configMapRef: {name: {{ include "kraftd.name" $root }}}
