@@ -138,7 +138,7 @@ pub fn run(arguments: &Arguments) -> Outcome {
              `kraftd history` also shows older changes and users."
         ),
         _ => complain!(
-            "The history of this controller goes back to {since}. It ends when the controller stops. \
+            "The history of this controller goes back to {since}. It lacks the changes after a stop of this controller. \
              Only the controller that was active knows the user of a change. If a line has no user, ask the others."
         ),
     }

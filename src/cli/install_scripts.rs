@@ -358,7 +358,10 @@ fn warn_about_java_nodes(dir: &Path) {
 fn link_manual(link: &Path) -> Outcome {
     // The installed program may run this command, too. Its manual is then behind that link.
     let manual = installation::folders().and_then(|it| it.manual.canonicalize().ok());
-    if let Some(manual) = manual {
+    // Anything else at that place is the operator's.
+    if let Some(manual) = manual
+        && (link.is_symlink() || !link.exists())
+    {
         remove(link)?;
         symlink(manual, link)
             .map_err(|error| format!("cannot create {}: {error}", link.display()))?;
@@ -390,7 +393,9 @@ fn undo(dir: &Path) -> Outcome {
     }
     let libexec = dir.join(LIBEXEC);
     remove(&libexec.join("kraftd"))?;
-    remove(&libexec.join(MANUAL))?;
+    if libexec.join(MANUAL).is_symlink() {
+        remove(&libexec.join(MANUAL))?;
+    }
     let launcher = dir.join(installed::FOLDER);
     remove(&launcher.join("bin/java"))?;
     for folder in [launcher.join("bin"), launcher, libexec] {

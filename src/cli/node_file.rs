@@ -244,15 +244,18 @@ pub const HOW_TO_NAME: &str = "hint: add -c FILE. Commands that ask a running cl
 
 /// Chooses among the running nodes. There must be at least one.
 fn choose(mut running: Vec<NodeFile>, default: &Path) -> Outcome<NodeFile> {
-    let canonical = |path: &Path| fs::canonicalize(path).ok();
+    let canonical = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let is_default = |it: &NodeFile| canonical(&it.path) == canonical(default);
+    // A new process of a node waits beside the old one until that has stopped.
+    let node = |it: &NodeFile| (canonical(&it.path), it.overrides.clone());
+    running.sort_by_key(node);
+    running.dedup_by_key(|it| node(it));
     let of_default = running.iter().position(is_default);
     match (running.len(), of_default) {
         (1, _) => Ok(running.remove(0)),
         (_, Some(at)) => Ok(running.remove(at)),
         // They form one quorum, so any of them will do.
         _ if quickstart::are_controllers(running.iter().map(|it| it.path.as_path())) => {
-            running.sort_by(|one, other| one.path.cmp(&other.path));
             Ok(running.remove(0))
         }
         _ => {
@@ -275,6 +278,13 @@ mod tests {
             overrides: overrides.iter().map(|it| it.to_string()).collect(),
             ..NodeFile::at(path)
         }
+    }
+
+    #[test]
+    fn two_processes_with_one_file_and_equal_overrides_are_one_node() {
+        let (file, default) = (Path::new("node.properties"), Path::new("other.properties"));
+        assert!(choose(vec![node(file, &[]), node(file, &[])], default).is_ok());
+        assert!(choose(vec![node(file, &[]), node(file, &["node.id=2"])], default).is_err());
     }
 
     #[test]

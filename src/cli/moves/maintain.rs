@@ -122,7 +122,8 @@ pub fn resume(
             format!("Broker {id} may lead and get replicas again, but it is down.")
         }
         None if !state.topics.has_replica_on(id) => format!(
-            "Broker {id} is in service, but has no replicas. `kraftd rebalance` gives it some."
+            "Broker {id} is in service, but has no replicas. `{}` gives it some.",
+            session.next_command("rebalance")
         ),
         None => format!(
             "Broker {id} is in service, and leads {}.",

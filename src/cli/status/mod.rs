@@ -137,12 +137,14 @@ fn gather(arguments: &Arguments) -> Result<(Report, Option<String>), NoReport> {
         .timeout
         .filter(|_| !arguments.wait)
         .unwrap_or(RESPONSE_TIMEOUT);
+    let began = Instant::now();
     if arguments.wait && !arguments.target.names_cluster()? {
-        node_file::wait_for_controller(START_TIMEOUT);
+        let limit = arguments.timeout.unwrap_or(START_TIMEOUT);
+        node_file::wait_for_controller(limit.min(START_TIMEOUT));
     }
     let cluster = arguments.target.any_cluster("status", timeout)?;
     let (report, missing) = match arguments.wait {
-        true => wait(&cluster, arguments.timeout)?,
+        true => wait(&cluster, began, arguments.timeout)?,
         false => (ask(&cluster, timeout)?, None),
     };
     let second_timeout = arguments.timeout.is_none().then_some(SECOND_TIMEOUT);
@@ -208,8 +210,12 @@ fn ask(cluster: &Cluster, timeout: Duration) -> Result<Report, ReadError> {
 }
 
 /// Returns the first report in which all voters have caught up, or the last one within the limit with what is missing.
-fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<String>)> {
-    let (began, bar) = (Instant::now(), Bar::spinner("Waiting for the voters"));
+fn wait(
+    cluster: &Cluster,
+    began: Instant,
+    limit: Option<Duration>,
+) -> Outcome<(Report, Option<String>)> {
+    let (first_try, bar) = (Instant::now(), Bar::spinner("Waiting for the voters"));
     let mut brokers = ColocatedBrokers::default();
     let mut timeout = RESPONSE_TIMEOUT;
     loop {
@@ -258,8 +264,8 @@ fn wait(cluster: &Cluster, limit: Option<Duration>) -> Outcome<(Report, Option<S
             }
             Ok(result) => return Ok(result),
             // A node that stops closes its connections, but so does one with other security settings.
-            Err(error) if has_time && (error.is_outage() || began.elapsed() < RESPONSE_TIMEOUT) => {
-            }
+            Err(error)
+                if has_time && (error.is_outage() || first_try.elapsed() < RESPONSE_TIMEOUT) => {}
             Err(error) => return Err(error.into()),
         }
         thread::sleep(POLL_INTERVAL);
