@@ -24,7 +24,6 @@ use crate::{
         cluster::{Cluster, Node},
         processor_time, requests,
     },
-    usage,
     world::World,
 };
 

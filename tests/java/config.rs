@@ -126,14 +126,14 @@ fn config_providers_return_the_same_values_as_kafkas() {
         format!("${{dir:{}:none}}", at("none")),
         format!("${{dir:{here}:../x}}"),
         format!("${{few:{file}:key}}${{few:/etc/hostname:key}}"),
-        "${env:PATH}".to_owned(),
+        "${env:HOME}".to_owned(),
         "${env:NO_SUCH_VARIABLE}".to_owned(),
-        "${env:x:PATH}".to_owned(),
+        "${env:x:HOME}".to_owned(),
         "${few-env:PATH}${few-env:HOME}".to_owned(),
-        "${nobody:a} ${}${:}${:a} $${env:PATH}".to_owned(),
+        "${nobody:a} ${}${:}${:a} $${env:HOME}".to_owned(),
         "${file:key}".to_owned(),
         "${file::key}".to_owned(),
-        "${a${env:PATH}}".to_owned(),
+        "${a${env:HOME}}".to_owned(),
     ];
     let package = "org.apache.kafka.common.config.provider";
     let providers = format!(
@@ -143,7 +143,7 @@ fn config_providers_return_the_same_values_as_kafkas() {
          config.providers.few.class={package}.FileConfigProvider\n\
          config.providers.few.param.allowed.paths={here}\n\
          config.providers.few-env.class={package}.EnvVarConfigProvider\n\
-         config.providers.few-env.param.allowlist.pattern=P.*|NONE\n"
+         config.providers.few-env.param.allowlist.pattern=H.*|NONE\n"
     );
     let written = |value: &str| value.replace('ö', "\\u00f6");
     let files = values.map(|value| format!("{CONTROLLER}{providers}ours={}\n", written(&value)));

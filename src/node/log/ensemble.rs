@@ -73,8 +73,8 @@ impl Ensemble {
                 return refuse(format!(
                     "Stored node id {} doesn't match previous node id {node_id} in {file}. If you \
                      moved your data, make sure your configured node id matches. If you intend to \
-                     create a new node, you should remove all data in your data directories. \
-                     But if another node uses this directory, delete nothing, and correct log.dirs.",
+                     create a new node, you should remove all data in your data directories.\n\
+                     hint: if another node uses this directory, delete nothing, and correct log.dirs.",
                     properties.node_id
                 ));
             }

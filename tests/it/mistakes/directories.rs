@@ -56,7 +56,7 @@ const MISTAKES: &[Mistake] = &[
         },
         "Stored node id 1 doesn't match previous node id 7 in {dir}/meta.properties. If you moved your data, \
          make sure your configured node id matches. If you intend to create a new node, you should remove \
-         all data in your data directories. But if another node uses this directory, delete nothing, \
+         all data in your data directories.\nhint: if another node uses this directory, delete nothing, \
          and correct log.dirs.",
     ),
     (
@@ -70,7 +70,7 @@ const MISTAKES: &[Mistake] = &[
         |site| second(site, &WHOLE.replace("node.id=1", "node.id=2")),
         "Stored node id 2 doesn't match previous node id 1 in {dir}-2/meta.properties. If you moved your \
          data, make sure your configured node id matches. If you intend to create a new node, you should \
-         remove all data in your data directories. But if another node uses this directory, delete nothing, \
+         remove all data in your data directories.\nhint: if another node uses this directory, delete nothing, \
          and correct log.dirs.",
     ),
     (
