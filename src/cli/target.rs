@@ -20,8 +20,7 @@ use kraftd::{
     installation,
     machine::read_with_timeout,
     metadata::{self, ReplayHook},
-    protocol::hosts,
-    protocol::node_remarks::NodeRemarks,
+    protocol::{hosts, node_remarks::NodeRemarks},
     status::ADDRESS_VARIABLE,
     words::{joined, shell_word},
 };

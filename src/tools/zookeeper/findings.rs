@@ -1,10 +1,11 @@
 //! The obstacles and warnings of an import, each with its remedy.
 
-use kraftd_node::installation;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write,
 };
+
+use kraftd_node::installation;
 
 /// Further subjects of a finding are only counted.
 const MAX_SUBJECTS: usize = 50;

@@ -133,10 +133,6 @@ impl Stage {
         });
         let line = Vec::from_iter(line).join(" ");
         println!("{host}$ {line}");
-        if line.starts_with("kafka-server-start.sh -daemon ") {
-            self.start(&[host]);
-            return String::new();
-        }
         self.run(host, &line)
     }
 
