@@ -36,6 +36,7 @@ const RULES: &[Rule] = &[
     heartbeats,
     same_settings,
     settings_on_brokers_only,
+    replicas_on_controllers_only,
 ];
 
 pub(super) fn check(nodes: &[CheckedNode], names: &Names, findings: &mut Findings) {
@@ -514,6 +515,35 @@ fn settings_on_brokers_only(nodes: &[CheckedNode], _: &Names, findings: &mut Fin
             let text = format!(
                 "{key}={here} is set here, but not in {}. The active controller uses its own value, which is {there}. {remedy}",
                 controller.file.display()
+            );
+            findings.warning(broker.file, text);
+        }
+    }
+}
+
+/// Reports each number of replicas once, if a controller raises it and a broker keeps Kafka's default of 1.
+fn replicas_on_controllers_only(nodes: &[CheckedNode], _: &Names, findings: &mut Findings) {
+    let risks = [
+        (
+            "default.replication.factor",
+            "create topics with one replica",
+        ),
+        (
+            "min.insync.replicas",
+            "acknowledge a message that only one replica has",
+        ),
+    ];
+    for (key, risk) in risks {
+        let raised = controllers(nodes).find_map(|node| {
+            let count: u16 = node.values.text(key)?.parse().ok()?;
+            (count > 1).then_some((node.file.display(), count))
+        });
+        let mut brokers = nodes.iter().filter(|it| !it.is_controller);
+        if let Some((controller, count)) = raised
+            && let Some(broker) = brokers.find(|it| !it.values.is_set(key))
+        {
+            let text = format!(
+                "{key}={count} is set in {controller}, but not here. So this broker may {risk}. Set it on all brokers, too."
             );
             findings.warning(broker.file, text);
         }
