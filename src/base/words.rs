@@ -116,6 +116,12 @@ pub fn shell_word(word: impl Display) -> String {
     }
 }
 
+/// Returns these arguments as [`shell_word`] does, each after a space.
+pub fn shell_arguments(words: impl IntoIterator<Item = impl Display>) -> String {
+    let words = words.into_iter();
+    words.map(|it| format!(" {}", shell_word(it))).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,7 +22,7 @@ use kraftd::{
     metadata::{self, ReplayHook},
     protocol::{hosts, node_remarks::NodeRemarks},
     status::ADDRESS_VARIABLE,
-    words::{joined, shell_word},
+    words::{joined, shell_arguments},
 };
 
 use super::{node_file, progress::Bar, variable};
@@ -160,8 +160,7 @@ impl Arguments {
             options.extend(["--bootstrap-controller".to_owned(), addresses]);
         }
 
-        let options = options.iter().chain(&cluster.options);
-        let options = String::from_iter(options.map(|it| format!(" {}", shell_word(it))));
+        let options = shell_arguments(options.iter().chain(&cluster.options));
         format!("{} {words}{options}", installation::program())
     }
 

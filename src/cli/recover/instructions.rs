@@ -6,7 +6,7 @@ use kraftd::{
     installation,
     log::{directory, lost_majority::Restarted},
     recover::Situation,
-    words::{listed, shell_word},
+    words::{listed, shell_arguments, shell_word},
 };
 
 use super::{Arguments, report};
@@ -43,9 +43,7 @@ pub fn choice(arguments: &Arguments, histories: &[Situation], outlook: &str) -> 
         installation::program(),
         shell_word(arguments.file.display())
     );
-    for copy in &arguments.copies {
-        command += &format!(" {}", shell_word(copy.display()));
-    }
+    command += &shell_arguments(arguments.copies.iter().map(|it| it.display()));
     for listing in &arguments.partitions {
         command += &format!(" --partitions {}", shell_word(listing.display()));
     }

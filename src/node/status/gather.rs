@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use kraftd_base::words::{joined, shell_word};
+use kraftd_base::words::{joined, shell_arguments, shell_word};
 use kraftd_metadata::health::Health;
 use kraftd_protocol::{NodeId, Offset, Uuid};
 use kraftd_security::sasl::Login;
@@ -265,7 +265,7 @@ impl Report {
     /// Fits the commands of remedies to the shell of this process. They need `options` to reach the cluster.
     pub fn for_this_shell(mut self, options: &[String]) -> Report {
         self.has_address_variable = env::var_os(ADDRESS_VARIABLE).is_some();
-        let options = String::from_iter(options.iter().map(|it| format!(" {}", shell_word(it))));
+        let options = shell_arguments(options);
         self.options += &options;
         if self.file_node_id.is_none() {
             self.login_option = options;

@@ -1,10 +1,10 @@
 //! Findings about clients that fail, although all nodes run and all partitions have leaders.
 
-use kraftd_base::words::{brokers, counted, escaped, joined, listed};
+use kraftd_base::words::{brokers, counted, escaped, is_or_are, joined, listed};
 use kraftd_metadata::{health::Health, topics::refused_topics::INTERNAL_TOPICS};
 use kraftd_protocol::node_remarks::{RefusedTopic, UnreachableListener};
 
-use super::{Code, Commands, Finding, Step, distinct, plural};
+use super::{Code, Commands, Finding, Step, distinct};
 use crate::status::Level;
 
 pub(super) fn unreachable(listeners: &[UnreachableListener]) -> Option<Finding> {
@@ -63,7 +63,7 @@ pub(super) fn refused_topic(topic: &RefusedTopic, commands: &Commands) -> Findin
         counted(count, "broker")
     );
     if !avoided.is_empty() {
-        let verb = plural(avoided, "is", "are");
+        let verb = is_or_are(avoided.len());
         cause += &format!(
             " besides {}, which {verb} drained or cordoned",
             brokers(avoided)
