@@ -504,12 +504,15 @@ fn the_code_names_only_pages_and_sections_that_exist() {
     let others = ["charts/kraftd/alerts.yml", "examples/containers/Dockerfile"];
     files.extend(others.map(repository));
     let link = Regex::new(r"\b((?:docs|tests)/[A-Z-]+\.md)(?:#([a-z0-9-]+))?").expect("a pattern");
-    let section = Regex::new(r#"section\(\s*"(.+)",\s*"([A-Z-]+\.md)""#).expect("a pattern");
+    // A call of `installation::section`, or a text in which the folder is filled in later.
+    let section = r#"(?:section\(\s*|\\)"(.+?)(?:",\s*"|\\" in \{manual})([A-Z-]+\.md)"#;
+    let section = Regex::new(section).expect("a pattern");
 
     let mut breaches = Vec::new();
     for file in files {
         let text = fs::read_to_string(&file).expect("a readable file");
-        let links = link.captures_iter(&text).map(|it| {
+        let with_folders = text.replace("{manual}", "docs/");
+        let links = link.captures_iter(&with_folders).map(|it| {
             let anchor = it.get(2).map(|anchor| anchor.as_str().to_owned());
             (repository(&it[1]), anchor)
         });
