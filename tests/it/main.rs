@@ -3,6 +3,7 @@
 mod cli {
     mod adopt;
     mod adopt_interrupted;
+    mod backup;
     mod check_connections;
     mod cluster_command;
     mod combined;
@@ -10,6 +11,7 @@ mod cli {
     mod dump;
     mod elect;
     pub mod folder;
+    mod history;
     pub mod home;
     pub mod inspect;
     mod install_scripts;

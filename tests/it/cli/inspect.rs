@@ -1,32 +1,27 @@
-//! The commands that ask a running quorum about its brokers, partitions and history, and `kraftd backup`.
+//! The commands that ask a running quorum about its brokers and partitions.
 
 use std::{
     fs,
     io::{Read, Write},
     net::{TcpListener, TcpStream},
-    os::unix::fs::PermissionsExt,
     process::Output,
     thread,
     time::Duration,
 };
 
-use kraftd::{
-    controller::LoadedSnapshot,
-    inspect::backup,
-    protocol::{
-        BrokerEpoch, Epoch, NodeId,
-        api::{ApiKey, Request, Response},
-        header::RequestHeader,
-        messages::{
-            api_versions::{ApiVersion, ApiVersionsResponse},
-            fetch,
-        },
-        wire::Reader,
+use kraftd::protocol::{
+    BrokerEpoch, Epoch, NodeId,
+    api::{ApiKey, Request, Response},
+    header::RequestHeader,
+    messages::{
+        api_versions::{ApiVersion, ApiVersionsResponse},
+        fetch,
     },
+    wire::Reader,
 };
 use serde_json::{Value, json};
 use testing::{
-    cluster::{Cluster, ELECTION_TIMEOUT, Kind, Settings},
+    cluster::{Cluster, Kind, Settings},
     limit::RunInTime,
     requests::{self, SET, TOPIC},
 };
@@ -35,8 +30,6 @@ use crate::cli::{
     home::{kraftd, text, wait_until},
     moves::says,
 };
-
-const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts controllers with these settings, and three brokers that send no heartbeats.
 pub fn start(voters: usize, properties: &[&str]) -> (Cluster, [BrokerEpoch; 3]) {
@@ -201,9 +194,9 @@ fn can_stop_names_the_partitions_that_need_a_broker() {
         ask("102 --wait --timeout 300ms"),
         (Some(1), json!([["safe", "under-min-isr", false]]))
     );
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
         let waiting = scope.spawn(|| ask("102 --wait --timeout 30s"));
-        std::thread::sleep(Duration::from_millis(500));
+        thread::sleep(Duration::from_millis(500));
         assert!(!waiting.is_finished());
         send(&cluster, 5, &requests::delete_by_name(&["safe"]));
         assert_eq!(waiting.join().expect("ends"), (Some(0), json!([])));
@@ -382,7 +375,7 @@ fn serve_empty_log(mut socket: TcpStream) -> Option<()> {
 fn a_log_without_a_metadata_version_is_named_as_the_cause() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("an address").to_string();
-    std::thread::spawn(move || {
+    thread::spawn(move || {
         listener
             .incoming()
             .flatten()
@@ -434,292 +427,4 @@ fn the_password_in_a_url_is_printed_nowhere() {
         assert!(!text(&output.stdout).contains("hunter2"), "{output:?}");
     }
     assert!(!node.log_text().contains("hunter2"));
-}
-
-#[test]
-fn the_history_of_a_controller_outlasts_its_log_and_its_process() {
-    let (mut cluster, _) = start(
-        1,
-        &[
-            "metadata.log.max.record.bytes.between.snapshots=200",
-            "metadata.max.retention.bytes=1",
-        ],
-    );
-    create(&cluster, "orders", &[&[101]], "1");
-    set_retention(&cluster, "orders", "1000");
-    let line = "User:ANONYMOUS from 127.0.0.1: retention.ms of topic orders was set to 1000";
-    wait_until(line, || cluster.controllers[0].log_text().contains(line));
-    // The stop must not lose the last change, and the replay after the start must not repeat one.
-    set_retention(&cluster, "orders", "2000");
-    cluster.controllers[0].stop(STOP_TIMEOUT);
-    cluster.controllers[0].start();
-    send(&cluster, 5, &requests::delete_by_name(&["orders"]));
-    let history = |run: fn(&Cluster, &str) -> Output| {
-        let output = run(&cluster, "history --json --topic orders --since 1h");
-        fields(&output, "changes", &["kind", "setting", "author"])
-    };
-    let author = json!({"user": "User:ANONYMOUS", "address": "127.0.0.1"});
-    let setting = |old: Option<&str>, new| json!({"key": "retention.ms", "old": old, "new": new});
-    let expected = json!([
-        ["topicCreated", null, author],
-        ["setting", setting(None, "1000"), author],
-        ["setting", setting(Some("1000"), "2000"), author],
-        ["topicDeleted", null, author],
-    ]);
-    wait_until("the deletion", || {
-        history(local).to_string().contains("topicDeleted")
-    });
-    assert_eq!(history(local), expected);
-    wait_until("the creation has left the log", || {
-        !history(remote).to_string().contains("topicCreated")
-    });
-}
-
-#[test]
-fn the_history_by_address_begins_before_the_newest_snapshot() {
-    // With this limit, the log begins at 0 at first, and at a snapshot after the large requests.
-    let (mut cluster, _) = start(
-        1,
-        &[
-            "metadata.log.max.record.bytes.between.snapshots=200",
-            "metadata.max.retention.bytes=200000",
-        ],
-    );
-    for name in ["first", "second"] {
-        create(&cluster, name, &[&[101]], "1");
-        for round in 0..3 {
-            cluster.controllers[0].stop(STOP_TIMEOUT);
-            cluster.controllers[0].start();
-            set_retention(&cluster, name, &round.to_string());
-            cluster.write("padding", &"x".repeat(300));
-        }
-        let kinds = fields(
-            &remote(&cluster, &format!("history --json --topic {name}")),
-            "changes",
-            &["kind"],
-        );
-        assert_eq!(
-            kinds,
-            json!([["topicCreated"], ["setting"], ["setting"], ["setting"]])
-        );
-        for letter in "abcdefghij".chars() {
-            cluster.write("padding", &letter.to_string().repeat(30_000));
-        }
-        cluster.write("padding", "");
-        // Otherwise the next topic could share a part of the log with these requests, and would be deleted with them.
-        wait_for_snapshot(&cluster);
-    }
-    wait_until("the first topic has left the log", || {
-        let said = remote(&cluster, "history --topic first");
-        said.stdout.is_empty() && said.status.success()
-    });
-}
-
-/// With these limits, the leader deletes its oldest snapshot many times a second.
-#[test]
-fn the_history_by_address_stays_long_while_the_leader_deletes_snapshots() {
-    let limits = [
-        "metadata.log.max.record.bytes.between.snapshots=200",
-        "metadata.max.retention.bytes=100000",
-    ];
-    let (cluster, _) = start(1, &limits);
-    let write = |number: usize| {
-        cluster.write("padding", &format!("{number:0200}"));
-        // If snapshots were far apart, one deletion could rightly take most of the log.
-        if number.is_multiple_of(50) {
-            wait_for_snapshot(&cluster);
-        }
-    };
-    (0..400).for_each(write);
-
-    thread::scope(|scope| {
-        let writer = scope.spawn(|| (400..1_400).for_each(write));
-        while !writer.is_finished() {
-            let said = remote(&cluster, "history");
-            // A snapshot that is deleted during its download is an error, which says to try again.
-            let changes = text(&said.stdout).lines().count();
-            assert!(changes > 20 || !said.status.success(), "{said:?}");
-        }
-    });
-}
-
-/// Waits until a snapshot has all that is committed now. The controller writes snapshots in the background.
-fn wait_for_snapshot(cluster: &Cluster) {
-    let committed = cluster.wait_for_leader(ELECTION_TIMEOUT).high_watermark;
-    // The name of a snapshot begins with its end offset.
-    let wanted = format!("{:020}", committed.0);
-    wait_until("a snapshot", || {
-        let files = fs::read_dir(cluster.controllers[0].metadata_folder()).expect("the folder");
-        let mut names = files
-            .flatten()
-            .map(|it| it.file_name().display().to_string());
-        names.any(|name| name.ends_with(".checkpoint") && name >= wanted)
-    });
-}
-
-#[test]
-fn a_large_request_is_summed_up_and_text_is_escaped() {
-    let (cluster, _) = start(1, &[]);
-    let topics = (0..50).map(|number| requests::topic(&format!("t{number}"), 1, 1));
-    send(&cluster, 7, &requests::create(topics.collect(), false));
-    send(
-        &cluster,
-        1,
-        &requests::quota(
-            &[("user", Some("a\nERROR b"))],
-            &[("producer_byte_rate", Some(9.0))],
-            false,
-        ),
-    );
-    let line = r#"quota producer_byte_rate of user "a\nERROR b" was set to 9"#;
-    wait_until(line, || cluster.controllers[0].log_text().contains(line));
-    let log = cluster.controllers[0].log_text();
-    assert_eq!(
-        log.matches("was created with 1 partition").count(),
-        20,
-        "{log}"
-    );
-    assert!(
-        log.contains("the same request made 30 more changes"),
-        "{log}"
-    );
-}
-
-#[test]
-fn a_backup_replaces_only_one_with_the_same_cluster_id() {
-    // At this version, DescribeCluster is refused.
-    let settings = || Settings::new(Kind::Kraftd, 1, 0).at_version("3.6");
-    let [cluster, other] = [(); 2].map(|()| Cluster::start(&settings()));
-    let file = cluster.folder().join("nightly");
-    let backup = format!("backup {}", file.display());
-    for _ in ["new", "replaced"] {
-        let written = remote(&cluster, &backup);
-        assert!(written.status.success(), "{written:?}");
-    }
-    let assert_kept = |cluster: &Cluster, words: &str, cause: &str| {
-        let (before, refused) = (fs::read(&file).expect("reads"), remote(cluster, words));
-        assert!(
-            !refused.status.success() && text(&refused.stderr).contains(cause),
-            "{refused:?}"
-        );
-        assert_eq!(fs::read(&file).expect("reads"), before);
-    };
-    other.write("padding", "x");
-    assert_kept(&other, &backup, "is a backup of another cluster");
-    let with_id = format!("{backup} --cluster-id {}", cluster.cluster_id);
-    assert_kept(&other, &with_id, "are not of cluster");
-    assert!(remote(&cluster, &with_id).status.success());
-
-    fs::remove_file(&file).expect("it is there");
-    let content = LoadedSnapshot {
-        state: cluster.metadata(),
-        ..Default::default()
-    };
-    let write_without_id = || backup::write(&file, &content, None, &|_| {});
-    write_without_id().expect("writes");
-    assert_kept(&cluster, &backup, "without a cluster id");
-    write_without_id().expect_err("neither id is known");
-}
-
-#[test]
-fn a_backup_alone_restores_a_quorum() {
-    let (mut cluster, _) = start(1, &[]);
-    create(&cluster, "orders", &[&[101, 102]], "2");
-    let file = cluster.folder().join("nightly");
-    fs::write(&file, "node.id=1").expect("writes");
-    let refused = remote(&cluster, "backup nightly");
-    assert!(
-        text(&refused.stderr).contains("is not a backup"),
-        "{refused:?}"
-    );
-    fs::remove_file(&file).expect("it is there");
-    for _ in ["new", "replaced"] {
-        let written = remote(&cluster, "backup nightly");
-        assert!(written.status.success(), "{written:?}");
-    }
-    assert_eq!(
-        fs::metadata(&file).expect("a file").permissions().mode() & 0o777,
-        0o600
-    );
-    let (other, _) = start(1, &[]);
-    let refused = remote(&other, &format!("backup {}", file.display()));
-    assert!(
-        text(&refused.stderr).contains("is a backup of another cluster"),
-        "{refused:?}"
-    );
-    let dumped = kraftd(&["dump"]).arg(&file).output_in_time().expect("runs");
-    assert!(text(&dumped.stdout).contains("\"orders\""), "{dumped:?}");
-    let before = fields(
-        &remote(&cluster, "partition list --json"),
-        "partitions",
-        &["topic", "isr", "minIsr"],
-    );
-
-    cluster.controllers[0].kill();
-    cluster.controllers[0].replace_disk(&cluster.cluster_id);
-    let properties = cluster.controllers[0].properties();
-    let recover = |backup: &std::path::Path, options: &[&str]| {
-        let mut command = kraftd(&["recover"]);
-        text(
-            &command
-                .arg(&properties)
-                .arg(backup)
-                .args(options)
-                .output_in_time()
-                .expect("runs")
-                .stdout,
-        )
-    };
-    let (bytes, cut) = (fs::read(&file).expect("reads"), file.with_extension("cut"));
-    fs::write(&cut, &bytes[..bytes.len() - 9]).expect("writes");
-    assert!(recover(&cut, &[]).contains("is damaged or incomplete"));
-    let first_batch = 12 + u32::from_be_bytes(bytes[8..12].try_into().expect("a length")) as usize;
-    for (length, cause) in [
-        (0, "is empty"),
-        (first_batch, "before the footer"),
-        (bytes.len() - 9, "incomplete batch"),
-    ] {
-        fs::write(&cut, &bytes[..length]).expect("writes");
-        let dumped = kraftd(&["dump"]).arg(&cut).output_in_time().expect("runs");
-        assert!(
-            !dumped.status.success() && text(&dumped.stderr).contains(cause),
-            "{dumped:?}"
-        );
-    }
-    let report = recover(&file, &[]);
-    assert!(
-        report.contains(&format!("backup of cluster {}", cluster.cluster_id)),
-        "{report}"
-    );
-    let (_, offset) = report
-        .rsplit_once("--accept-loss-from ")
-        .expect("a command");
-    recover(&file, &["--accept-loss-from", offset.trim()]);
-    cluster.controllers[0].start();
-    cluster.wait_for_leader(ELECTION_TIMEOUT);
-    let address = format!("127.0.0.1:{}", cluster.controllers[0].port);
-    let dumped = text(
-        &kraftd(&["dump", "--json", &address])
-            .output_in_time()
-            .expect("runs")
-            .stdout,
-    );
-    let partition = dumped
-        .lines()
-        .rfind(|it| it.contains("\"PARTITION_RECORD\""));
-    let partition: Value = serde_json::from_str(partition.expect("a partition")).expect("JSON");
-    for epoch in ["leaderEpoch", "partitionEpoch"] {
-        assert!(
-            partition["data"][epoch].as_i64() >= Some(1_000_000),
-            "{partition}"
-        );
-    }
-    let after = fields(
-        &remote(&cluster, "partition list --json"),
-        "partitions",
-        &["topic", "isr", "minIsr"],
-    );
-    assert_eq!(before, json!([["orders", [101, 102], 2]]));
-    // The order in which brokers start must not choose the leader.
-    assert_eq!(after, json!([["orders", [101], 2]]));
 }
