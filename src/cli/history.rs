@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use chrono::{DateTime, NaiveDateTime};
+use jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 use kraftd::{
     console::complain,
     failure::{Outcome, fail},
@@ -212,17 +212,19 @@ fn since_ms(text: &str) -> Result<i64, &'static str> {
     if let Ok(ago) = duration::with_unit(text) {
         return Ok(now_ms().saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)));
     }
-    if let Ok(time) = DateTime::parse_from_rfc3339(text) {
-        return Ok(time.timestamp_millis());
+    if let Ok(time) = text.parse::<Timestamp>() {
+        return Ok(time.as_millisecond());
     }
     let text = text.trim_end_matches(" UTC").replace('T', " ");
-    let parse =
-        |rest| NaiveDateTime::parse_from_str(&format!("{text}{rest}"), "%Y-%m-%d %H:%M:%S").ok();
+    let parse = |rest| {
+        let time = DateTime::strptime("%Y-%m-%d %H:%M:%S", format!("{text}{rest}"));
+        TimeZone::UTC.to_timestamp(time.ok()?).ok()
+    };
     let time = ["", ":00", " 00:00:00"].into_iter().find_map(parse);
     let time = time.ok_or(
         "expected a duration such as 90m, 12h or 2d, or a time such as \"2026-03-01 14:30\"",
     )?;
-    Ok(time.and_utc().timestamp_millis())
+    Ok(time.as_millisecond())
 }
 
 #[cfg(test)]
@@ -234,7 +236,9 @@ mod tests {
         const NOON_MS: i64 = 1_772_366_400_000;
         for text in [
             "2026-03-01 12:00",
+            "2026-3-1 12:00",
             "2026-03-01T12:00:00",
+            "2026-03-01T12:00:00.000Z",
             "2026-03-01 12:00:00 UTC",
             "2026-03-01T13:00:00+01:00",
         ] {

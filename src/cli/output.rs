@@ -2,7 +2,7 @@
 
 use std::io::{self, BufWriter, ErrorKind, Write};
 
-use chrono::DateTime;
+use jiff::Timestamp;
 use kraftd::{
     console,
     failure::{Outcome, fail},
@@ -86,6 +86,6 @@ pub fn age(now_ms: i64, since_ms: Option<i64>, snapshot_ms: Option<i64>) -> Stri
 
 /// Formats milliseconds since 1970.
 pub fn time(ms: i64) -> Option<String> {
-    let time = DateTime::from_timestamp_millis(ms)?;
-    Some(time.format("%Y-%m-%d %H:%M:%S UTC").to_string())
+    let time = Timestamp::from_millisecond(ms).ok()?;
+    Some(time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string())
 }

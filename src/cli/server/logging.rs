@@ -8,6 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use jiff::ZonedDateTime;
 use kraftd::{
     config::{Environment, JavaOptions},
     console::{self, complain},
@@ -17,11 +18,7 @@ use tracing::{Event, Level, Metadata, Subscriber, level_filters::LevelFilter};
 use tracing_log::NormalizeEvent;
 use tracing_subscriber::{
     EnvFilter,
-    fmt::{
-        FmtContext, FormatEvent, FormatFields, MakeWriter,
-        format::Writer,
-        time::{ChronoLocal, FormatTime},
-    },
+    fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter, format::Writer},
     registry::LookupSpan,
 };
 
@@ -136,8 +133,7 @@ impl Logging {
                 .map_event_format(JsonLine)
                 .init()
         } else {
-            let time = ChronoLocal::new(TIME.to_owned());
-            lines.event_format(KafkaLine { time }).init();
+            lines.event_format(KafkaLine).init();
         }
         Ok(())
     }
@@ -272,9 +268,7 @@ impl MakeWriter<'_> for ToConsole {
 }
 
 /// Formats lines like Log4j's pattern `[%d] %p %m (%c)%n`, the default in Kafka's configuration.
-struct KafkaLine {
-    time: ChronoLocal,
-}
+struct KafkaLine;
 
 impl<S, N> FormatEvent<S, N> for KafkaLine
 where
@@ -290,9 +284,8 @@ where
         // Events from the crate `log` store their real target separately.
         let of_log = event.normalized_metadata();
         let metadata = of_log.as_ref().unwrap_or_else(|| event.metadata());
-        write!(line, "[")?;
-        self.time.format_time(&mut line)?;
-        write!(line, "] {} ", metadata.level())?;
+        let time = ZonedDateTime::now().strftime(TIME);
+        write!(line, "[{time}] {} ", metadata.level())?;
         let mut message = String::new();
         context.format_fields(Writer::new(&mut message), event)?;
         let logger = loggers::name(metadata.target()).replace("::", ".");

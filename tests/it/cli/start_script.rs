@@ -439,6 +439,27 @@ fn sigquit_logs_the_status_of_a_running_node() {
     assert!(site.serves());
 }
 
+/// As in Java's log, the time is local.
+#[test]
+fn a_line_of_the_log_begins_with_the_local_time() {
+    let site = controller(26);
+    for zone in ["UTC", "Asia/Kolkata", "EST5"] {
+        let now = || {
+            let mut date = new_command("date");
+            let said = date.arg("+[%F %T,%3N]").env("TZ", zone).output_in_time();
+            text(&said.expect("runs").stdout).trim().to_owned()
+        };
+        let before = now();
+        let output = site
+            .command(&[START, FILE])
+            .env("TZ", zone)
+            .output_in_time();
+        let log = text(&output.expect("runs").stdout);
+        let (time, _) = log.split_at(before.len());
+        assert!((before.as_str()..=&now()).contains(&time), "{zone}: {log}");
+    }
+}
+
 /// The log shows when the start failed, next to the other messages.
 #[test]
 fn the_reason_for_a_failed_start_is_logged() {
