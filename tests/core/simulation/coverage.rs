@@ -171,6 +171,10 @@ pub enum Mark {
     RegisteredInBatchOfRemoval,
     /// A broker has fetched with records of an epoch before the first one in the leader's log.
     BrokerHadFailedFirstEpoch,
+    /// A broker that was downloading a snapshot has been told to ask another voter.
+    DownloadSentElsewhere,
+    /// A write has waited longer than any answer may take, because earlier records were committed slowly.
+    WriteBehindBacklog,
     TransactionAborted,
     StateLoadedFromSnapshot,
 }
@@ -373,6 +377,9 @@ impl Coverage {
             }
             Response::FetchSnapshot(chunk) => match chunk.topics.first() {
                 Some(topic) => (topic.partitions[0].error_code, None),
+                None if chunk.error_code == ErrorCode::BROKER_NOT_AVAILABLE => {
+                    return self.reach(Mark::DownloadSentElsewhere);
+                }
                 None => return,
             },
             Response::Vote(answer) => {

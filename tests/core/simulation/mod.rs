@@ -363,6 +363,33 @@ fn a_broker_of_a_failed_first_leader_is_served() {
     }
 }
 
+/// The only voter restarts without the list of voters, while a broker downloads its snapshot.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn a_download_may_be_sent_to_another_voter() {
+    let plan = Plan::with_moves(3_310_231_558).mixed();
+    run_case(plan, Mark::DownloadSentElsewhere);
+}
+
+/// The leader appends a batch at least every 100 ms. Its followers fetch one batch at a time, and fall behind. This seed
+/// has met that by chance. With slower disks and links, it needs no fault.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn a_write_waits_for_the_records_before_it() {
+    let slow = Plan::with_controllers(3_310_231_780).mixed();
+    assert_eq!(slow.fetch_max_bytes, 1);
+    run(slow.clone());
+    let likely = Plan {
+        faults: Default::default(),
+        max_sync_us: 200_000,
+        max_delay_us: 100_000,
+        more_observers: 0,
+        ends_at_ms: 72_000,
+        ..slow
+    };
+    run_case(likely, Mark::WriteBehindBacklog);
+}
+
 /// A candidate of the first election restarts without the list of voters, and so takes a new directory id.
 #[test]
 fn a_blank_candidate_keeps_its_vote() {

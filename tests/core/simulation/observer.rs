@@ -142,7 +142,11 @@ impl Observer {
 
     pub fn on_answer(&mut self, now: Time, from: NodeId, outcome: Result<Response, SendError>) {
         match outcome {
-            Ok(Response::Fetch(it)) if it.error_code == ErrorCode::BROKER_NOT_AVAILABLE => {
+            // Java has one rule for both requests (`KafkaRaftClient.handleTopLevelError`).
+            Ok(
+                Response::Fetch(FetchResponse { error_code, .. })
+                | Response::FetchSnapshot(FetchSnapshotResponse { error_code, .. }),
+            ) if error_code == ErrorCode::BROKER_NOT_AVAILABLE => {
                 self.on_answer(now, from, Err(SendError::Disconnected))
             }
             Ok(Response::Fetch(response)) => self.on_fetch(now, from, response),

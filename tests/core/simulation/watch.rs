@@ -68,6 +68,8 @@ pub struct Watch {
     fetches_since: Option<Time>,
     /// The open requests whose answers need no commit.
     pub reads: BTreeSet<Token>,
+    /// The other open requests to a leader, each with the end of the log at its arrival.
+    pub writes: BTreeMap<Token, Offset>,
     /// Since when it has had inputs without a long pause.
     awake_since: Time,
     pub last_input: Time,
@@ -120,8 +122,11 @@ struct Asked {
 impl World {
     /// Notes a request, before the node handles it.
     pub fn watch_request(&mut self, id: NodeId, from: NodeId, token: Token, request: &Request) {
+        let node = self.node(id);
         if needs_no_commit(request) {
-            self.node(id).watch.reads.insert(token);
+            node.watch.reads.insert(token);
+        } else if let Some(leader) = node.raft().filter(|raft| raft.is_leader()) {
+            node.watch.writes.insert(token, leader.end_offset());
         }
         if let Request::Fetch(_) | Request::FetchSnapshot(_) = request {
             let time = self.now;
@@ -325,11 +330,15 @@ impl World {
         }
         watch.committed = node.committed;
         // A write is answered at its commit, as in Java. That may need a hung disk, or a voter that is far behind.
-        if now.ms_since(watch.committed_at) > MAX_COMMIT_MS {
+        // It also needs the commit of all earlier records, however slowly the voters fetch them.
+        let oldest = node.askers.first_key_value();
+        let earlier_end = oldest.and_then(|(token, _)| watch.writes.get(token));
+        let is_behind = end.is_some() && earlier_end.is_some_and(|it| node.committed < *it);
+        if now.ms_since(watch.committed_at) > MAX_COMMIT_MS || is_behind {
             watch.able_since = now;
         }
-        let oldest = node.askers.values().next();
-        let oldest = oldest.map(|(asker, at)| (*asker, watch.able_since.max(*at)));
+        let is_late = oldest.is_some_and(|(_, (_, at))| now.ms_since(*at) > MAX_ANSWER_MS);
+        let oldest = oldest.map(|(_, (asker, at))| (*asker, watch.able_since.max(*at)));
         let oldest_read = watch.reads.first().map(|token| node.askers[token]);
         for (asker, since) in oldest.into_iter().chain(oldest_read) {
             let waits_ms = now.ms_since(watch.awake_since.max(since));
@@ -340,6 +349,9 @@ impl World {
             );
         }
         let leads = node.raft().filter(|raft| raft.is_leader()).map(Raft::epoch);
+        if is_behind && is_late {
+            self.coverage.reach(Mark::WriteBehindBacklog);
+        }
         match leads {
             Some(epoch) => {
                 let known = self.node(id).watch.leads_since;

@@ -207,6 +207,7 @@ impl World {
         let time = self.now;
         let node = self.node(from);
         node.watch.reads.remove(&token);
+        node.watch.writes.remove(&token);
         if let Some(session) = node.heartbeats.remove(&token) {
             let now = node.now(time).time;
             let waited_ms = node.heard.get(&session).map_or(0, |at| now.ms_since(*at));
