@@ -415,12 +415,18 @@ impl Stage {
 /// Replaces a placeholder in a word, unless it is part of a longer name.
 fn with_value(word: &str, (placeholder, value): (&str, &str)) -> String {
     let is_letter = |it: char| it.is_ascii_alphanumeric();
-    match word.split_once(placeholder) {
-        Some((before, after)) if !before.ends_with(is_letter) && !after.starts_with(is_letter) => {
+    word.match_indices(placeholder)
+        .map(|(at, _)| (&word[..at], &word[at + placeholder.len()..]))
+        .find(|(before, after)| !before.ends_with(is_letter) && !after.starts_with(is_letter))
+        .map_or(word.to_owned(), |(before, after)| {
             format!("{before}{value}{after}")
-        }
-        _ => word.to_owned(),
-    }
+        })
+}
+
+#[test]
+fn the_random_name_of_a_folder_hides_no_placeholder() {
+    let filled = with_value("/tmp/test-6tIDsN/logs/ID", ("ID", "2"));
+    assert_eq!(filled, "/tmp/test-6tIDsN/logs/2");
 }
 
 fn unknown(step: &Instruction) -> ! {
