@@ -371,8 +371,8 @@ fn a_download_may_be_sent_to_another_voter() {
     run_case(plan, Mark::DownloadSentElsewhere);
 }
 
-/// The leader appends a batch at least every 100 ms. Its followers fetch one batch at a time, and fall behind. This seed
-/// has met that by chance. With slower disks and links, it needs no fault.
+/// The leader appends a batch at least every 100 ms. Its followers fetch one batch at a time, and fall behind. This
+/// seed has met that by chance. With slower disks and links, it needs no fault.
 #[test]
 #[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
 fn a_write_waits_for_the_records_before_it() {
