@@ -173,7 +173,7 @@ pub enum Mark {
     BrokerHadFailedFirstEpoch,
     /// A broker that was downloading a snapshot has been told to ask another voter.
     DownloadSentElsewhere,
-    /// A write has waited longer than any answer may take, because earlier records were committed slowly.
+    /// A write has waited longer than any answer may take, and earlier records are still not committed.
     WriteBehindBacklog,
     TransactionAborted,
     StateLoadedFromSnapshot,

@@ -324,35 +324,9 @@ impl World {
         if contact.is_some_and(|at| now.ms_since(at) > MAX_FETCH_SILENCE_MS) {
             watch.cut_off_at = now;
         }
-        let end = raft.filter(|raft| raft.is_leader()).map(Raft::end_offset);
-        if end.is_none_or(|end| node.committed >= end) || node.committed > watch.committed {
-            watch.committed_at = now;
-        }
-        watch.committed = node.committed;
-        // A write is answered at its commit, as in Java. That may need a hung disk, or a voter that is far behind.
-        // It also needs the commit of all earlier records, however slowly the voters fetch them.
-        let oldest = node.askers.first_key_value();
-        let earlier_end = oldest.and_then(|(token, _)| watch.writes.get(token));
-        let is_behind = end.is_some() && earlier_end.is_some_and(|it| node.committed < *it);
-        if now.ms_since(watch.committed_at) > MAX_COMMIT_MS || is_behind {
-            watch.able_since = now;
-        }
-        let is_late = oldest.is_some_and(|(_, (_, at))| now.ms_since(*at) > MAX_ANSWER_MS);
-        let oldest = oldest.map(|(_, (asker, at))| (*asker, watch.able_since.max(*at)));
-        let oldest_read = watch.reads.first().map(|token| node.askers[token]);
-        for (asker, since) in oldest.into_iter().chain(oldest_read) {
-            let waits_ms = now.ms_since(watch.awake_since.max(since));
-            assert!(
-                waits_ms <= MAX_ANSWER_MS,
-                "{id} has not answered {} for {waits_ms} ms",
-                asker.node
-            );
-        }
-        let leads = node.raft().filter(|raft| raft.is_leader()).map(Raft::epoch);
-        if is_behind && is_late {
-            self.coverage.reach(Mark::WriteBehindBacklog);
-        }
-        match leads {
+        self.check_answers(id, now);
+        let leader = self.nodes[&id].raft().filter(|raft| raft.is_leader());
+        match leader.map(Raft::epoch) {
             Some(epoch) => {
                 let known = self.node(id).watch.leads_since;
                 let before = known.map_or(epoch, |(before, _)| before);
@@ -367,6 +341,41 @@ impl World {
                 self.check_sessions(id, now);
             }
             None => self.node(id).watch.leads_since = None,
+        }
+    }
+
+    /// Checks that the oldest request, and the oldest one that needs no commit, are answered in time.
+    fn check_answers(&mut self, id: NodeId, now: Time) {
+        let node = self.node(id);
+        let (raft, watch) = (node.core.as_ref().map(Core::raft), &mut node.watch);
+        let end = raft.filter(|raft| raft.is_leader()).map(Raft::end_offset);
+        if end.is_none_or(|end| node.committed >= end) || node.committed > watch.committed {
+            watch.committed_at = now;
+        }
+        watch.committed = node.committed;
+
+        // A write is answered at its commit, as in Java. That may need a hung disk, or a voter that is far behind.
+        // It also needs the commit of all earlier records, however slowly the voters fetch them.
+        let oldest = node.askers.first_key_value();
+        let earlier_end = oldest.and_then(|(token, _)| watch.writes.get(token));
+        let is_behind = end.is_some() && earlier_end.is_some_and(|it| node.committed < *it);
+        if now.ms_since(watch.committed_at) > MAX_COMMIT_MS || is_behind {
+            watch.able_since = now;
+        }
+
+        let is_late = oldest.is_some_and(|(_, (_, at))| now.ms_since(*at) > MAX_ANSWER_MS);
+        let oldest = oldest.map(|(_, (asker, at))| (*asker, watch.able_since.max(*at)));
+        let oldest_read = watch.reads.first().map(|token| node.askers[token]);
+        for (asker, since) in oldest.into_iter().chain(oldest_read) {
+            let waits_ms = now.ms_since(watch.awake_since.max(since));
+            assert!(
+                waits_ms <= MAX_ANSWER_MS,
+                "{id} has not answered {} for {waits_ms} ms",
+                asker.node
+            );
+        }
+        if is_behind && is_late {
+            self.coverage.reach(Mark::WriteBehindBacklog);
         }
     }
 
