@@ -110,12 +110,13 @@ impl Twin {
             return Twin::found(way, shape);
         }
         twin.note_who_serves();
-        let brokers = twin.status().expect("a status")["metadata"]["brokers"].clone();
-        let ids = brokers
-            .as_array()
-            .expect("brokers")
-            .iter()
-            .map(|it| format!(" {}", it["id"]));
+        // On a busy machine, Java's controllers may hold another election at any time.
+        let brokers = wait_for("the brokers", TIMEOUT, || {
+            let status = twin.status()?;
+            let brokers = status["metadata"]["brokers"].as_array();
+            brokers.cloned().ok_or_else(|| status.to_string())
+        });
+        let ids = brokers.iter().map(|it| format!(" {}", it["id"]));
         let log = twin.operator.shared("application.log");
         let mut application =
             VerifyingClient::start(twin.operator.site.application("VerifyingClient"), log);
