@@ -29,8 +29,10 @@ mount -t tmpfs none "$mounts"
 mkdir "$mounts/rust" "$mounts/root"
 # Another user may have no access to root's Rust.
 mount --bind -o ro "$(rustc --print sysroot)" "$mounts/rust"
+# The Java in /usr/bin may be older than the caller's.
+java=$(dirname "$(realpath "$(command -v java || echo /usr/bin/java)")")
 home=$PWD/target/home
-set -- env -i -C "$PWD" HOME="$home" MAVEN_OPTS="-Duser.home=$home" PATH="$mounts/rust/bin:/usr/bin:/bin" CI=true "$@"
+set -- env -i -C "$PWD" HOME="$home" MAVEN_OPTS="-Duser.home=$home" PATH="$mounts/rust/bin:$java:/usr/bin:/bin" CI=true "$@"
 
 if [ "$setting" = container ]; then
     of_docker=+audit_write,+chown,+dac_override,+fowner,+fsetid,+kill,+mknod,+net_bind_service,+net_raw,+setfcap,+setgid,+setpcap,+setuid,+sys_chroot
