@@ -535,8 +535,8 @@ fn replicas_on_controllers_only(nodes: &[CheckedNode], _: &Names, findings: &mut
     ];
     for (key, risk) in risks {
         let raised = controllers(nodes).find_map(|node| {
-            let count: u16 = node.values.text(key)?.parse().ok()?;
-            (count > 1).then_some((node.file.display(), count))
+            let count = node.values.number(key, 2).ok()?;
+            Some((node.file.display(), count))
         });
         let mut brokers = nodes.iter().filter(|it| !it.is_controller);
         if let Some((controller, count)) = raised
