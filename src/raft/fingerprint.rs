@@ -32,6 +32,7 @@ impl Raft {
             writing_chunk,
             high_watermark,
             committed_at_start,
+            began_ms: _,
             leader_address,
             told_leader,
             requests,

@@ -199,6 +199,8 @@ pub struct Raft {
     high_watermark: Option<Offset>,
     /// Everything before this offset was committed before this start, as far as the disk knows.
     committed_at_start: Offset,
+    /// The timestamp of the last batch that this log has had at offset 0.
+    began_ms: Option<i64>,
     /// The endpoints of a leader, as the leader itself or another node has told them.
     leader_address: Option<LeaderAddress>,
     /// The leader and epoch of the last [`Effect::LeaderChanged`].
@@ -322,6 +324,7 @@ impl Raft {
             writing_chunk: false,
             high_watermark: None,
             committed_at_start,
+            began_ms: recovered.began_ms,
             leader_address: None,
             told_leader: (None, state.epoch),
             parked: Parked::default(),
@@ -535,6 +538,9 @@ impl Raft {
     fn push_append(&mut self, batch: RecordBatch) {
         self.log
             .append(batch.epoch(), batch.base_offset(), batch.end_offset());
+        if batch.base_offset() == Offset(0) {
+            self.began_ms = Some(batch.timestamp_ms());
+        }
         if batch.is_control() {
             let records = batch.control_records();
             let records = records.expect("control records are read before they are appended");

@@ -168,6 +168,9 @@ impl Raft {
                 return;
             }
             false
+        } else if self.began_elsewhere(claim.as_ref()) {
+            // The leader has found the end of this log in its own, but only by chance.
+            self.cut_log(OffsetAndEpoch::default())
         } else {
             self.save_leaders_claim(claim);
             if let Role::Follower(follower) = &mut self.role {

@@ -28,6 +28,8 @@ pub enum ConfiguredVoters {
 #[derive(Debug)]
 pub struct Scan {
     pub epochs: Epochs,
+    /// The timestamp of the batch at offset 0.
+    pub began_ms: Option<i64>,
     /// See [`kraftd_raft::stored::Recovered::voters`].
     pub voters: Vec<(Offset, ControlRecord)>,
     /// Describes the first batch that cannot be read. The scan ends there.
@@ -46,6 +48,7 @@ impl Scan {
         let in_snapshot = snapshot_voters.into_iter().map(|it| (start.plus(-1), it));
         Scan {
             epochs: Epochs::new(),
+            began_ms: None,
             voters: first.chain(in_snapshot).collect(),
             corruption: None,
         }
@@ -56,6 +59,9 @@ impl Scan {
         let newest = self.epochs.last().map(|(epoch, _)| *epoch);
         if newest.is_none_or(|epoch| epoch < batch.epoch()) {
             self.epochs.push((batch.epoch(), batch.base_offset()));
+        }
+        if batch.base_offset() == Offset(0) {
+            self.began_ms = Some(batch.timestamp_ms());
         }
         self.voters
             .extend(batch.voter_records().unwrap_or_default());

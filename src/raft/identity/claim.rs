@@ -24,6 +24,8 @@ pub struct Claim {
     pub has_several_voters: bool,
     /// The replicas that the quorum refuses for their newer logs.
     pub newer_logs: NewerLogs,
+    /// The timestamp of the batch at offset 0, if the log has one.
+    pub began_ms: Option<i64>,
 }
 
 impl Claim {
@@ -46,7 +48,7 @@ impl Claim {
     }
 
     pub fn write(&self) -> UnknownTaggedFields {
-        let mut bytes = Vec::with_capacity(64);
+        let mut bytes = Vec::with_capacity(72);
         bytes.put_i32(self.node.0);
         bytes.put_slice(&self.origin.id().unwrap_or(Uuid::ZERO).0);
         bytes.put_u8(self.origin.is_alone().into());
@@ -61,10 +63,12 @@ impl Claim {
             bytes.put_i32(node.0);
             put_end(&mut bytes, *end);
         }
+        bytes.put_i64(self.began_ms.unwrap_or(-1));
         UnknownTaggedFields::of(own_tags::CLAIM, bytes.into())
     }
 
-    /// Returns `None` if the field is missing or too short. Later releases may append to it.
+    /// Returns `None` if the field is missing or too short. It may end before `began_ms`, and later releases may append
+    /// to it.
     pub fn read(fields: &UnknownTaggedFields) -> Option<Claim> {
         let mut bytes = &fields.get(own_tags::CLAIM)?[..];
         let node = NodeId(bytes.try_get_i32().ok()?);
@@ -90,6 +94,7 @@ impl Claim {
             has_static_log,
             has_several_voters,
             newer_logs,
+            began_ms: bytes.try_get_i64().ok().filter(|ms| *ms != -1),
         })
     }
 
@@ -151,16 +156,25 @@ mod tests {
             has_static_log: true,
             has_several_voters: false,
             newer_logs: [(NodeId(11), end)].into(),
+            began_ms: Some(4),
         };
         let end = [0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 9];
         let head = [&[0, 0, 0, 3][..], &[7; 16], &[1, 1, 0], &[6; 16], &end].concat();
         let bytes = [&head[..], &[0; 12], &[1], &[0, 0, 0, 11], &end].concat();
         let field = |bytes: &[u8]| UnknownTaggedFields::of(own_tags::CLAIM, bytes.to_vec().into());
-        assert_eq!(claim.write(), field(&bytes));
+        let all = [&bytes[..], &[0, 0, 0, 0, 0, 0, 0, 4]].concat();
+        assert_eq!(claim.write(), field(&all));
         assert_eq!(
-            Claim::read(&field(&[&bytes[..], &[5]].concat())),
-            Some(claim)
+            Claim::read(&field(&[&all[..], &[5]].concat())),
+            Some(claim.clone())
         );
+        let without_time = Claim {
+            began_ms: None,
+            ..claim
+        };
+        for fields in [field(&bytes), without_time.write()] {
+            assert_eq!(Claim::read(&fields).as_ref(), Some(&without_time));
+        }
         assert!((0..bytes.len()).all(|cut| Claim::read(&field(&bytes[..cut])).is_none()));
     }
 }

@@ -5,6 +5,9 @@
 //! The second way serves quorums that were founded without an id, as by Java. A follower saves its leader's id before
 //! it copies records.
 //!
+//! So the first batch of a history is copied before it has an id, and another history may have a batch with the same
+//! offset and epoch. A follower without an id therefore also compares the timestamps of the two first batches.
+//!
 //! The only static voter needs no other voter to commit. So it begins a history of its own, also if it had one before.
 //! Voters of that parent history may join it, unless they have written anything since.
 //!
@@ -30,7 +33,19 @@ impl Raft {
             has_static_log: self.has_static_voters() && self.log.end > Offset(0),
             has_several_voters: self.voters().size() > 1,
             newer_logs: self.state.newer_logs.clone(),
+            began_ms: self.began_ms(),
         }
+    }
+
+    fn began_ms(&self) -> Option<i64> {
+        let has_first_batch = self.log.start.offset == Offset(0) && self.log.end > Offset(0);
+        self.began_ms.filter(|_| has_first_batch)
+    }
+
+    /// Returns whether this log has no id, and another first batch than the leader's.
+    pub(crate) fn began_elsewhere(&self, leader: Option<&Claim>) -> bool {
+        let both = self.began_ms().zip(leader.and_then(|it| it.began_ms));
+        self.state.origin == Origin::Unknown && both.is_some_and(|(own, other)| own != other)
     }
 
     /// Returns the tagged fields of the response to a request.

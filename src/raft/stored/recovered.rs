@@ -17,6 +17,8 @@ pub struct Recovered {
     pub committed_end: Offset,
     /// The epochs in the log, each with the offset at which it began, in ascending order.
     pub epochs: Vec<(Epoch, Offset)>,
+    /// The timestamp of the batch at offset 0, if the log has one.
+    pub began_ms: Option<i64>,
     pub snapshots: BTreeMap<OffsetAndEpoch, KeptSnapshot>,
     /// The records about the voters in the log and in the snapshot before it, with their offsets. Those with which the
     /// directory was formatted have no offset.

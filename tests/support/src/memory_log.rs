@@ -279,6 +279,7 @@ impl MemoryLog {
             end: self.end(),
             committed_end: self.committed_end,
             epochs: scan.epochs,
+            began_ms: scan.began_ms,
             snapshots: self.kept_snapshots(),
             voters: scan.voters,
             directory_id: self.new_directory_id(),

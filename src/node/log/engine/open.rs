@@ -199,6 +199,7 @@ impl EngineLog {
             end: self.end,
             committed_end: self.voter_state.committed_end(),
             epochs: scan.epochs,
+            began_ms: scan.began_ms,
             snapshots: self.kept_snapshots(&snapshot_file::list(self.directory.path())?),
             voters: scan.voters,
             directory_id,

@@ -20,6 +20,13 @@ fn bad_days_lose_nothing() {
     }
 }
 
+/// Blank voters copied the first batch of a new history, and then followed the old one. Its first batch had the same
+/// epoch. `tests/core/scripts/raft/merged_histories.txt` has the case itself.
+#[test]
+fn two_first_batches_are_told_apart() {
+    History::new("bad_days_lose_nothing", 3_310_232_405).play_bad_day();
+}
+
 impl History {
     fn play_bad_day(&mut self) {
         let quorum = *["1 2 3", "1 2 3 4 5"].choose(&mut self.rng).expect("one");
