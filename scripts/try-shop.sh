@@ -1,10 +1,11 @@
 #!/bin/sh
 # Usage: scripts/try-shop.sh SEED...
 # Runs examples/shop with each seed, as a user without root. The correct code must always pass. Each mistake must be found, but
-# one run in five may miss it. Run this as root, after the tests with Java: it uses their binary and jars.
+# one run in five may miss it. Run this as root, after a build of the tests: it uses their binary.
 # Nothing else should run meanwhile. On a busy machine, the blackout starts too late to outlast the producers' timeout.
 set -eu
 cd "$(dirname "$0")/.."
+scripts/fetch-jars.sh
 work=$(mktemp -d)
 echo "The runs are in $work."
 /usr/bin/python3 -m venv "$work"
