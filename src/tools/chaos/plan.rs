@@ -67,8 +67,12 @@ impl Iterator for Plan {
         let first = self.deck.pop().map(|kind| self.fault(kind))?;
         let second = self.kinds[self.rng.random_range(0..self.kinds.len())];
         let groups = first.kind.group().zip(second.group());
-        let has_second =
-            self.rng.random_bool(SECOND) && groups.is_some_and(|(one, two)| one != two);
+        // A second fault could hide the application's mistake. For example, a new controller gives an isolated leader
+        // a new session.
+        let is_alone = self.has_application && first.kind.urgency().is_some();
+        let has_second = self.rng.random_bool(SECOND)
+            && groups.is_some_and(|(one, two)| one != two)
+            && !is_alone;
         let delay = first.lasts.mul_f64(self.rng.random());
         let mut faults = vec![(Duration::from_millis(self.rng.random_range(CALM_MS)), first)];
         faults.extend(has_second.then(|| (delay, self.fault(second))));
@@ -107,5 +111,15 @@ mod tests {
                 .map(|it| it.faults[0].1.kind.to_string()),
         );
         assert_eq!([&names[0], &names[5]], ["kill-service", "blackout-brokers"]);
+    }
+
+    #[test]
+    fn no_second_fault_hides_a_mistake_of_an_application() {
+        let kinds = Kind::named("default").expect("a known word");
+        for seed in [2_869_071_136, 2_869_071_137] {
+            let mut rounds = Plan::new(seed, &kinds, true);
+            assert!(rounds.by_ref().take(6).all(|it| it.faults.len() == 1));
+            assert!(rounds.take(kinds.len()).any(|it| it.faults.len() == 2));
+        }
     }
 }
