@@ -20,7 +20,8 @@ use super::{
 };
 
 /// A leader that asked for all directories at once could be busy until it is deposed, and so would each successor.
-pub const MAX_QUESTIONS_PER_RUN: usize = 1_000;
+/// The same happens if the links are too slow for the batch of one run.
+pub const MAX_QUESTIONS_PER_RUN: usize = 100;
 
 /// A state of the log that this node cannot continue from. Fatal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -164,6 +164,13 @@ fn the_request_for_a_snapshot_protects_no_leader() {
     run(Plan::with_lasting_faults(2_584_632_828));
 }
 
+/// Each new leader asked for 640 directories in one batch, which the slow links could not carry. So it was deposed.
+#[test]
+#[cfg_attr(not(optimised), ignore = "use cargo test-optimised")]
+fn questions_for_directories_fit_through_slow_links() {
+    run(Plan::with_lasting_faults(3_310_233_924));
+}
+
 impl Plan {
     /// The plan of a seed with lasting faults. Its timeouts are Kafka's defaults, or a fraction of them.
     pub fn with_lasting_faults(seed: u64) -> Plan {
