@@ -6,7 +6,6 @@ mod kafka;
 use std::{
     fs::{self, File},
     io,
-    net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -20,7 +19,10 @@ use kraftd::{
     log::{directory, meta_properties},
     properties,
     protocol::{NodeId, program::KAFKA_RELEASE},
-    server::{listener, signals::Startup},
+    server::{
+        listener::{self, ReservedPort},
+        signals::Startup,
+    },
     supervisor::{
         SupervisorError,
         child_process::kraftd_command,
@@ -56,9 +58,6 @@ pub struct Arguments {
     #[arg(long)]
     stop_when_ready: bool,
 }
-
-/// The address of the web pages.
-const LOOPBACK: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
 /// How long the controllers may take to elect a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -123,8 +122,8 @@ async fn quickstart(arguments: &Arguments, site: &Site, nodes: &mut Nodes) -> Ou
 pub(super) struct Site {
     pub(super) dir: PathBuf,
     ports: Vec<u16>,
-    /// The ports of the controllers' web pages.
-    page_ports: Vec<u16>,
+    /// The ports of the controllers' web pages. No other program gets one while its controller starts or restarts.
+    page_ports: Vec<ReservedPort>,
     pub(super) broker_port: u16,
     pub(super) cluster_id: String,
     /// Keeps another quickstart from writing to `dir`.
@@ -205,11 +204,11 @@ impl Site {
             "process.roles=controller\nnode.id={id}\ncontroller.quorum.voters={}\n\
              controller.listener.names=CONTROLLER\nlisteners=CONTROLLER://localhost:{}\n\
              listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\nlog.dirs={}\n\
-             {HTTP_LISTENER}={LOOPBACK}:{}\n",
+             {HTTP_LISTENER}={}\n",
             self.voters(),
             self.ports[id - 1],
             self.log_dir(&format!("controller-{id}")),
-            self.page_ports[id - 1]
+            self.page_ports[id - 1].address
         )
     }
 
@@ -268,8 +267,9 @@ impl Site {
         for (id, (port, page)) in (1..).zip(self.ports.iter().zip(&self.page_ports)) {
             let log = self.dir.join(format!("controller-{id}.log"));
             say!(
-                "  controller {id}  localhost:{port}  log {}  page http://{LOOPBACK}:{page}/",
-                log.display()
+                "  controller {id}  localhost:{port}  log {}  page http://{}/",
+                log.display(),
+                page.address
             );
         }
         say!("\nTo connect a broker, add this line to its server.properties:");
@@ -300,15 +300,14 @@ fn check_is_free(port: u16, option: &str) -> Outcome {
     })
 }
 
-/// Returns three ports that are free now, and that no node of the quickstart will use.
-fn page_ports(arguments: &Arguments) -> io::Result<Vec<u16>> {
-    let (mut held, mut ports) = (Vec::new(), Vec::new());
+/// Reserves three ports that no node of the quickstart will use.
+fn page_ports(arguments: &Arguments) -> io::Result<Vec<ReservedPort>> {
+    let mut ports = Vec::new();
     while ports.len() < arguments.ports.len() {
-        let socket = TcpListener::bind((LOOPBACK, 0))?;
-        let port = socket.local_addr()?.port();
-        held.push(socket);
+        let reserved = ReservedPort::new()?;
+        let port = reserved.address.port();
         if port != arguments.broker_port && !arguments.ports.contains(&port) {
-            ports.push(port);
+            ports.push(reserved);
         }
     }
     Ok(ports)

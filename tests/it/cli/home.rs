@@ -169,7 +169,7 @@ pub fn wait_until(what: &str, probe: impl FnMut() -> bool) {
     assert!(becomes_true(probe), "timed out: {what}");
 }
 
-fn becomes_true(mut probe: impl FnMut() -> bool) -> bool {
+pub fn becomes_true(mut probe: impl FnMut() -> bool) -> bool {
     let started = Instant::now();
     while started.elapsed() < TIMEOUT {
         if probe() {

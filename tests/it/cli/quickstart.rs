@@ -2,9 +2,10 @@
 
 use std::{
     fs::{self, File},
+    io::ErrorKind,
     net::TcpListener,
     path::{Path, PathBuf},
-    process::{Child, Command, Output, Stdio},
+    process::{Child, Command, Output},
 };
 
 use kraftd::procfs;
@@ -18,8 +19,9 @@ use testing::{
     samples,
     users::{as_plain_user, copy_kraftd, give_to_plain_user},
 };
+use tokio::net::TcpSocket;
 
-use crate::cli::home::{free_ports, kraftd, text, wait_until, write_program};
+use crate::cli::home::{becomes_true, free_ports, kraftd, text, wait_until, write_program};
 
 /// A running quickstart. It is killed with its controllers when the test ends, even if the test fails.
 struct Quickstart {
@@ -39,8 +41,11 @@ impl Quickstart {
         let dir = folder.path().canonicalize().expect("its path");
         let ports = free_ports::<3>().map(|port| port.to_string()).join(",");
         command.args(["quickstart", "--ports", &ports, "--dir"]);
-        command.arg(&dir).stderr(Stdio::null());
-        command.stdout(File::create(dir.join("output")).expect("creates"));
+        let output = File::create(dir.join("output")).expect("creates");
+        command
+            .arg(&dir)
+            .stderr(output.try_clone().expect("copies"));
+        command.stdout(output);
         change(&dir, &mut command);
         Quickstart {
             process: command.spawn().expect("starts"),
@@ -55,7 +60,8 @@ impl Quickstart {
 
     #[track_caller]
     fn wait_for(&self, line: &str) {
-        wait_until(line, || self.printed().contains(line));
+        let is_printed = becomes_true(|| self.printed().contains(line));
+        assert!(is_printed, "no {line:?} in:\n{}", self.printed());
     }
 
     fn file(&self, id: char) -> PathBuf {
@@ -195,6 +201,21 @@ fn a_controller_that_was_stopped_is_not_restarted() {
     }
     assert_eq!(quickstart.exit_code(), Some(0), "there is nothing left");
     assert_eq!(process_of(&quickstart.file('1')), None);
+}
+
+/// Otherwise the kernel could give the port to another program, and the controller would fail to start.
+#[test]
+fn the_port_of_a_page_is_reserved_while_its_controller_is_down() {
+    let quickstart = Quickstart::start(|_, _| ());
+    quickstart.wait_for("\nRunning. ");
+    let file = fs::read_to_string(quickstart.file('1')).expect("reads");
+    let (_, page) = file.split_once("kraftd.http.listener=").expect("a page");
+    let process = process_of(&quickstart.file('1')).expect("it runs");
+    kill_process(process, Signal::TERM).expect("it runs");
+    quickstart.wait_for("controller-1 was stopped");
+    let other = TcpSocket::new_v4().expect("a socket");
+    let bound = other.bind(page.trim().parse().expect("an address"));
+    assert_eq!(bound.map_err(|it| it.kind()), Err(ErrorKind::AddrInUse));
 }
 
 /// Neither command needs root, so root runs them as another user.

@@ -1,5 +1,5 @@
-//! Binds the listener, or explains why that fails and what to do about it. Also sets the options of each
-//! connection.
+//! Binds the listener, or explains why that fails and what to do about it. Also reserves ports, and sets the
+//! options of each connection.
 
 use std::{
     collections::BTreeSet,
@@ -148,6 +148,26 @@ fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
     Ok(socket.into())
+}
+
+/// A socket on loopback that is bound, but does not listen. The kernel gives its port to no other socket, but a child
+/// process can ask for it.
+pub struct ReservedPort {
+    pub address: SocketAddr,
+    _socket: Socket,
+}
+
+impl ReservedPort {
+    pub fn new() -> io::Result<ReservedPort> {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+        socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
+        socket.set_reuse_address(true)?;
+        let address = socket.local_addr()?.as_socket();
+        Ok(ReservedPort {
+            address: address.ok_or(io::ErrorKind::AddrNotAvailable)?,
+            _socket: socket,
+        })
+    }
 }
 
 /// Sets the options of a connection, as Kafka's `Selector` and `SocketServer` do. `TCP_NODELAY` sends small

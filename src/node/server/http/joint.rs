@@ -7,7 +7,7 @@
 use std::{
     collections::{BTreeMap, HashSet},
     io,
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::{SocketAddr, TcpListener},
     sync::Arc,
     time::Duration,
 };
@@ -17,7 +17,6 @@ use hyper::{
     Request, Response, StatusCode,
     body::{Bytes, Incoming},
 };
-use socket2::{Domain, Socket, Type};
 use tokio::{sync::Semaphore, time::timeout};
 use tracing::info;
 
@@ -27,7 +26,7 @@ use crate::{
         HttpListener,
         download::{DownloadError, get_local},
     },
-    server::listener,
+    server::listener::{self, ReservedPort},
 };
 
 /// The exporter of a large broker may need many seconds.
@@ -47,26 +46,6 @@ struct Sources {
     controller: ReservedPort,
     broker: ReservedPort,
     scrapes: Semaphore,
-}
-
-/// A socket that is bound, but does not listen. The kernel gives its port to no other socket, but a child process can
-/// ask for it.
-struct ReservedPort {
-    address: SocketAddr,
-    _socket: Socket,
-}
-
-impl ReservedPort {
-    fn new() -> io::Result<ReservedPort> {
-        let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
-        socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
-        socket.set_reuse_address(true)?;
-        let address = socket.local_addr()?.as_socket();
-        Ok(ReservedPort {
-            address: address.ok_or(io::ErrorKind::AddrNotAvailable)?,
-            _socket: socket,
-        })
-    }
 }
 
 impl JointPort {
