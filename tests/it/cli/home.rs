@@ -12,6 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use rustix::process::{Pid, Signal, kill_process};
 use testing::{
     daemons::Daemons,
     limit::{RunInTime, WaitInTime, in_time},
@@ -223,6 +224,11 @@ impl JavaServer {
 
     pub fn id(&self) -> u32 {
         self.0.id()
+    }
+
+    /// Pauses the process, so that it cannot follow a request to stop.
+    pub fn hang(&self) {
+        kill_process(Pid::from_child(&self.0), Signal::STOP).expect("it runs");
     }
 
     pub fn exit_code(&mut self) -> Option<i32> {

@@ -251,7 +251,8 @@ fn stop_ignores_a_node_of_another_folder_that_exits_meanwhile() {
 #[test]
 fn java_servers_are_stopped_only_with_the_option() {
     let site = controller(29);
-    let mut java = JavaServer::start(site.home(), FILE);
+    let java = JavaServer::start(site.home(), FILE);
+    java.hang();
     assert_eq!(text(&site.stop().stdout), "No kafka server to stop\n");
     let id = format!("--node-id={}", site.id);
     let output = site.stop_with(&["--java-too", &id, "--wait", "0"]);
@@ -264,6 +265,9 @@ fn java_servers_are_stopped_only_with_the_option() {
         "{said}"
     );
     assert_eq!(output.status.code(), Some(1));
+    drop(java);
+
+    let mut java = JavaServer::start(site.home(), FILE);
     let output = site.stop_with(&["--java-too", &id, "--wait"]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert_eq!(java.exit_code(), Some(143));

@@ -172,8 +172,10 @@ fn the_status_is_served_despite_too_many_clients() {
     site.wait_until_it_leads();
     let _crowd = Crowd::new(2 * FEW_FILES, &[site.port]);
     site.wait_for_lines("reserves its other file descriptors for voters");
+    // The command queues behind the crowd, which takes seconds on a busy machine. A mere client is never served.
     let status = kraftd(&[
         "status",
+        &format!("--timeout={}s", TIMEOUT.as_secs() / 2),
         "--bootstrap-controller",
         &format!("127.0.0.1:{}", site.port),
     ]);
