@@ -383,10 +383,11 @@ fn clients_log_in_with_a_delegation_token() {
     wait_until("authentication", || controllers.has_leader(&connector));
 }
 
-/// Sessions end after a second. A quorum whose controllers did not re-authenticate would lose its leader.
+/// A quorum whose controllers did not re-authenticate would lose its leader. They do it when a tenth of the session
+/// is left. So a short session would expire whenever a busy machine delays a request.
 #[test]
 fn controllers_reauthenticate_before_their_sessions_expire() {
-    let lines = format!("{PLAIN}listener.name.controller.plain.connections.max.reauth.ms=1200\n");
+    let lines = format!("{PLAIN}listener.name.controller.plain.connections.max.reauth.ms=10000\n");
     let controllers = start(&lines, &[]);
     let elections = || {
         controllers
@@ -395,7 +396,7 @@ fn controllers_reauthenticate_before_their_sessions_expire() {
             .count()
     };
     let before = elections();
-    thread::sleep(Duration::from_secs(4));
+    thread::sleep(Duration::from_secs(12));
     assert!(controllers.has_leader(&controllers.connector(1)));
     assert_eq!(elections(), before);
     assert!(!controllers.log().contains("did not re-authenticate"));

@@ -5,7 +5,7 @@ use std::{fs, net::TcpStream, path::Path, time::Duration};
 use crate::{
     cluster::SMALL_JVM,
     kafka::{jvm, lock, main_class, target_dir},
-    process::{Process, free_port, run_to_end, wait_for},
+    process::{Process, free_port, run_to_end, tail, wait_for},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -46,10 +46,13 @@ fn create(release: &str, archive: &Path) {
     let options = [SMALL_JVM, &[&option]].concat();
     let mut command = jvm(release, &options, "kafka.Kafka");
     command.arg(&file);
-    let mut node = Process::start("kafka", command, &folder.path().join("log"));
+    let log = folder.path().join("log");
+    let mut node = Process::start("kafka", command, &log);
     wait_for("a connection to the broker", TIMEOUT, || {
         let connected = TcpStream::connect(("127.0.0.1", broker));
-        connected.map(drop).map_err(|error| error.to_string())
+        connected
+            .map(drop)
+            .map_err(|error| format!("{error}\n{}", tail(&log)))
     });
     node.terminate(TIMEOUT);
     if fs::rename(&partial, archive).is_err() {
