@@ -102,6 +102,17 @@ pub fn wait_for_leader(sites: &[Site], running: &[usize], before: &[usize]) -> u
     }
 }
 
+/// Waits until the quorum can lose a voter, and returns the index of its first leader. A voter that starts after the
+/// first election does not vote until it has caught up.
+pub fn wait_for_quorum(sites: &[Site; 3]) -> usize {
+    let leader = wait_for_leader(sites, &[0, 1, 2], &[0, 0, 0]);
+    let mut status = kraftd(&["status", "--wait", "--bootstrap-controller"]);
+    status.arg(format!("127.0.0.1:{}", sites[leader].port));
+    let said = run_to_end("kraftd status", status);
+    assert!(said.contains("; 3 of 3 voters available"), "{said}");
+    leader
+}
+
 pub fn times_leader(sites: &[Site]) -> Vec<usize> {
     let times = sites.iter().map(|site| site.lines(BECAME_LEADER).len());
     times.collect()
@@ -117,7 +128,7 @@ fn voters_can_connect_despite_too_many_clients() {
 
 fn assert_voters_elect_despite_clients(sites: [Site; 3]) {
     let mut nodes = sites.each_ref().map(start_limited);
-    let leader = wait_for_leader(&sites, &[0, 1, 2], &[0, 0, 0]);
+    let leader = wait_for_quorum(&sites);
     let ports = sites.each_ref().map(|site| site.port);
     let crowd = Crowd::new(3 * FEW_FILES, &ports);
     for site in &sites {
@@ -126,8 +137,7 @@ fn assert_voters_elect_despite_clients(sites: [Site; 3]) {
     let (restarted, other) = ((leader + 1) % 3, (leader + 2) % 3);
     nodes[restarted].kill();
     nodes[restarted] = start_limited(&sites[restarted]);
-    let heard = sites[restarted].wait_for_lines("the leader is ");
-    assert!(!heard.is_empty());
+    wait_for_quorum(&sites);
     let before = times_leader(&sites);
     nodes[leader].kill();
     wait_for_leader(&sites, &[restarted, other], &before);
@@ -188,7 +198,7 @@ fn time_without_leader(clients: usize) -> Duration {
     const TIMES: usize = 5;
     let sites = quorum();
     let mut nodes = sites.each_ref().map(Site::start);
-    let mut leader = wait_for_leader(&sites, &[0, 1, 2], &[0, 0, 0]);
+    let mut leader = wait_for_quorum(&sites);
     let ports = sites.each_ref().map(|site| site.port);
     let crowd = Crowd::new(clients, &ports);
     let times = (0..TIMES).map(|_| {

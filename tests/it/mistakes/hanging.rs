@@ -16,7 +16,7 @@ use rustix::{
 };
 
 use super::{
-    crowds::{quorum, times_leader, wait_for_leader},
+    crowds::{quorum, times_leader, wait_for_leader, wait_for_quorum},
     disks::with_mounts,
     site::{Site, TIMEOUT, exit_code_and_output},
 };
@@ -40,11 +40,8 @@ fn a_hanging_leader_is_replaced_after_the_fetch_timeout() {
         site.set("controller.quorum.fetch.timeout.ms", &timeout_ms);
     }
     let nodes = sites.each_ref().map(|site| site.start());
-    let leader = wait_for_leader(&sites, &[0, 1, 2], &[0, 0, 0]);
+    let leader = wait_for_quorum(&sites);
     let others = [(leader + 1) % 3, (leader + 2) % 3];
-    for other in others {
-        sites[other].wait_for_lines("the leader is ");
-    }
     let before = times_leader(&sites);
 
     // A pause that is shorter costs no election.

@@ -1,14 +1,12 @@
 //! Archives of Kafka's classes, with which the JVMs of tests start in less than half the time (class data sharing).
 
-use std::{fs, net::TcpStream, path::Path, time::Duration};
+use std::{fs, net::TcpStream, path::Path};
 
 use crate::{
-    cluster::SMALL_JVM,
+    cluster::{SMALL_JVM, START_TIMEOUT},
     kafka::{jvm, lock, main_class, target_dir},
     process::{Process, free_port, run_to_end, tail, wait_for},
 };
-
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns the JVM option for the archive of a release. The first call creates it, which takes ten seconds. `None` if
 /// this JVM cannot write archives.
@@ -48,13 +46,13 @@ fn create(release: &str, archive: &Path) {
     command.arg(&file);
     let log = folder.path().join("log");
     let mut node = Process::start("kafka", command, &log);
-    wait_for("a connection to the broker", TIMEOUT, || {
+    wait_for("a connection to the broker", START_TIMEOUT, || {
         let connected = TcpStream::connect(("127.0.0.1", broker));
         connected
             .map(drop)
             .map_err(|error| format!("{error}\n{}", tail(&log)))
     });
-    node.terminate(TIMEOUT);
+    node.terminate(START_TIMEOUT);
     if fs::rename(&partial, archive).is_err() {
         fs::write(archive, "").expect("notes that there is none");
     }
