@@ -41,7 +41,7 @@ const COMMIT_ROUNDS: usize = 6;
 const COMMITS: usize = 100;
 const FAILOVERS: usize = 5;
 const HANGS: usize = 10;
-const STARTS: usize = 3;
+const STARTS: usize = 9;
 
 /// Round trips between voters: in the zones of one region, and in neighbouring regions.
 const ROUND_TRIPS: [Duration; 2] = [Duration::from_millis(2), Duration::from_millis(30)];
@@ -402,6 +402,7 @@ fn figures(contender: &mut Contender) -> Vec<Figure> {
     time("hanging leader, p50 (ms)", quantile(hangs, 0.5));
     time("hanging leader, slowest (ms)", quantile(hangs, 1.0));
     time("start, p50 (ms)", quantile(starts, 0.5));
+    time("start, slowest (ms)", quantile(starts, 1.0));
     time("memory (MiB)", contender.resident_mib as f64);
     figures
 }
