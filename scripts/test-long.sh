@@ -105,6 +105,8 @@ twins() {
     seeds=$(seq "$seed" $((seed + 4)))
     # shellcheck disable=SC2086 # a list of seeds
     scripts/twins.sh $seeds --brokers $seeds --power $seeds --early-fencing $seeds --brokers $seeds
+    # On a fast machine, a broker returns with a blank disk early in its old session.
+    scripts/twins.sh 3310231561
 }
 
 monitoring() {

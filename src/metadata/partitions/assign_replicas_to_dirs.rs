@@ -12,11 +12,12 @@ use kraftd_protocol::{
 use super::{
     edits::{Edit, log_changed},
     election::Election,
-    notes::Notes,
     partition_change::Changes,
 };
 use crate::{
-    ApiError, Cx, Outcome, State, broker_quirks, brokers::heartbeats, topics::TopicIdPartition,
+    ApiError, Cx, Outcome, State, broker_quirks,
+    brokers::{Broker, heartbeats},
+    topics::TopicIdPartition,
 };
 
 pub fn assign_replicas_to_dirs(
@@ -32,9 +33,7 @@ pub fn assign_replicas_to_dirs(
     let id = request.broker_id;
     let broker = heartbeats::check_epoch(state, id, request.broker_epoch)?;
     if broker_quirks::may_be_of_other_process(state, cx.leader, broker, request) {
-        note_refused(state, &mut cx.leader.notes, request);
-        let message = format!("Broker {id} must first send a heartbeat, or register again.");
-        return Err(ApiError::new(ErrorCode::STALE_BROKER_EPOCH, message));
+        return Ok(refuse(state, cx, broker, request));
     }
     let (mut records, mut offline) = (Vec::new(), BTreeSet::new());
     let mut assign = |directory: Uuid, key: TopicIdPartition| {
@@ -64,16 +63,7 @@ pub fn assign_replicas_to_dirs(
     if !offline.is_empty() {
         // Kafka uses the state before the assignments, and may elect a replica in an offline directory.
         let state = state.after(&records);
-        let (changes, partitions) = (
-            Changes::new(&state, cx),
-            state.topics.each(offline.into_iter()),
-        );
-        let assigned = records.len();
-        let Ok(()) = Edit::Leave.apply::<Infallible>(&changes, id, partitions, |record| {
-            records.push(record.clone());
-            Ok(())
-        });
-        log_changed("offline-dir-assignment", records.len() - assigned);
+        records.extend(leave(&state, cx, id, offline));
     }
     let response = AssignReplicasToDirsResponse {
         directories,
@@ -82,9 +72,18 @@ pub fn assign_replicas_to_dirs(
     Ok(Outcome::split(records, response))
 }
 
-/// Keeps the reported directories of existing replicas, in case their sender registers.
-fn note_refused(state: &State, notes: &mut Notes, request: &AssignReplicasToDirsRequest) {
-    let id = request.broker_id;
+/// Records no directory of a report, but keeps them in case their sender registers.
+///
+/// As in Kafka, a leader leaves the ISR when it is first reported in a directory that is not online. Otherwise a broker
+/// that returns with a blank disk would stall its partitions until its old session ends. A follower stays: while it is
+/// unfenced, its leader would wait for it anyway, and would not notice the end of the session.
+fn refuse(
+    state: &State,
+    cx: &mut Cx<'_>,
+    broker: &Broker,
+    request: &AssignReplicasToDirsRequest,
+) -> Outcome<AssignReplicasToDirsResponse> {
+    let (id, mut offline) = (request.broker_id, BTreeSet::new());
     for directory in &request.directories {
         for topic in &directory.topics {
             for partition in &topic.partitions {
@@ -92,16 +91,43 @@ fn note_refused(state: &State, notes: &mut Notes, request: &AssignReplicasToDirs
                     topic_id: topic.topic_id,
                     partition_id: partition.partition_index,
                 };
-                if state
-                    .topics
-                    .partition(key)
-                    .is_some_and(|it| it.replicas.contains(&id))
+                let partition = state.topics.partition(key);
+                let Some(partition) = partition.filter(|it| it.replicas.contains(&id)) else {
+                    continue;
+                };
+                let earlier = cx.leader.notes.refused.insert((id, key), directory.id);
+                if earlier != Some(directory.id)
+                    && !broker.has_online(directory.id)
+                    && partition.leader == Some(id)
+                    && partition.isr.len() > 1
                 {
-                    notes.refused.insert((id, key), directory.id);
+                    offline.insert(key);
                 }
             }
         }
     }
+    let response = AssignReplicasToDirsResponse {
+        error_code: ErrorCode::STALE_BROKER_EPOCH,
+        ..Default::default()
+    };
+    Outcome::split(leave(state, cx, id, offline), response)
+}
+
+/// Returns the records that take the replicas of a broker out of the ISR.
+fn leave(
+    state: &State,
+    cx: &Cx<'_>,
+    id: NodeId,
+    keys: BTreeSet<TopicIdPartition>,
+) -> Vec<MetadataRecord> {
+    let (changes, partitions) = (Changes::new(state, cx), state.topics.each(keys.into_iter()));
+    let mut records = Vec::new();
+    let Ok(()) = Edit::Leave.apply::<Infallible>(&changes, id, partitions, |record| {
+        records.push(record.clone());
+        Ok(())
+    });
+    log_changed("offline-dir-assignment", records.len());
+    records
 }
 
 fn answer(
