@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    io::{self, Write},
+    io::{self, Read, Write},
     path::{Path, PathBuf},
     process::Command,
 };
@@ -103,12 +103,16 @@ pub(crate) fn last_segments(disk: &Path, is_wanted: impl Fn(&str) -> bool) -> Si
 pub(super) fn cut(segments: &Sizes, synced: &Sizes) -> Result<()> {
     segments.iter().try_for_each(|(path, bytes)| {
         let length = synced.get(path).map_or(0, |it| *it.min(bytes));
-        File::options()
-            .write(true)
-            .open(path)
-            .and_then(|it| it.set_len(length))
-            .map_err(cannot("truncate", path))
+        keep_first_bytes(path, length).map_err(cannot("truncate", path))
     })
+}
+
+/// Replaces a file with a copy of its first bytes. Brokers answer with `sendfile`, so a response that is on its way
+/// shares the pages of the old file. Truncating that file would put zeros into the response.
+fn keep_first_bytes(path: &Path, bytes: u64) -> io::Result<()> {
+    let mut start = File::open(path)?.take(bytes);
+    fs::remove_file(path)?;
+    io::copy(&mut start, &mut File::create(path)?).map(drop)
 }
 
 fn name(path: &Path) -> &str {
@@ -153,4 +157,27 @@ fn read_files(folder: &Path, files: &mut Vec<(PathBuf, Vec<u8>)>) -> io::Result<
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixStream;
+
+    use super::*;
+
+    #[test]
+    fn a_power_cut_does_not_change_what_the_broker_has_sent() -> io::Result<()> {
+        let folder = tempfile::tempdir()?;
+        let segment = folder.path().join("0.log");
+        fs::write(&segment, "synced lost")?;
+        let (broker, client) = UnixStream::pair()?;
+        rustix::fs::sendfile(broker, File::open(&segment)?, None, 11)?;
+
+        let sizes = |bytes| Sizes::from([(segment.clone(), bytes)]);
+        cut(&sizes(11), &sizes(6)).expect("the cut");
+
+        assert_eq!(fs::read_to_string(&segment)?, "synced");
+        assert_eq!(io::read_to_string(client)?, "synced lost");
+        Ok(())
+    }
 }
