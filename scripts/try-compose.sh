@@ -21,6 +21,22 @@ up() {
     compose up --detach >"$folder/log" 2>&1 || fail "docker compose up: $(cat "$folder/log")"
 }
 
+# exchange_addresses: replaces the controllers. Docker hands out the lowest free address, so each gets that of another.
+exchange_addresses() {
+    # shellcheck disable=SC2046 # lists of containers
+    set -- $(docker inspect --format '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}{{.Name}}' \
+        $(containers | grep controller) | sort -V | cut -d / -f 2)
+    # A JVM caches an address for 30 s. The brokers' caches expire, and fill again while they search for a leader.
+    sleep 30
+    docker pause "$@" >/dev/null
+    sleep 8
+    docker unpause "$@" >/dev/null
+    compose up --no-start >"$folder/log" 2>&1 || fail "docker compose up: $(cat "$folder/log")"
+    for container in "$2" "$3" "$1"; do
+        docker start "$container" >/dev/null
+    done
+}
+
 # tool CLASS ARGUMENT...: runs one of Kafka's tools beside a broker.
 tool() {
     class=$1
@@ -58,7 +74,7 @@ up "$prefix"
 eventually "kraftd runs the controllers" runs kraftd
 writes under-kraftd
 echo KRAFTD=off >"$folder/.env"
-up "$prefix"
+exchange_addresses
 eventually "Java runs the controllers" runs java
 writes back-under-java
 reads under-java under-kraftd back-under-java

@@ -26,6 +26,8 @@ x-broker-settings: &broker-settings
   # With these, producers wait less when leaders change. docs/BROKERS.md has the price.
   KAFKA_REPLICA_FETCH_BACKOFF_MS: 200
   KAFKA_REPLICA_FETCH_WAIT_MAX_MS: 200
+  # New containers may get each other's addresses, so the brokers must not cache them.
+  KAFKA_OPTS: -Dsun.net.inetaddr.ttl=0
 
 x-controller: &controller
   image: kafka-with-kraftd
