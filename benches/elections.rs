@@ -1,4 +1,5 @@
 //! How long a planned change of leaders stalls clients, and what shorter waits of the followers gain and cost.
+//! Each preferred election gives one broker its ten leaderships back.
 //!
 //! `scripts/bench.sh elections` needs a JDK and Maven (see scripts/setup.sh). Three real brokers run under each kind of
 //! controller, with each pair of waits. Arguments such as `100,250` replace the pairs: `replica.fetch.backoff.ms` and

@@ -1,4 +1,6 @@
-//! Measures `kraftd import-zookeeper` beside the migration code of Kafka 3.9, on one ZooKeeper.
+//! Measures `kraftd import-zookeeper` beside the migration code of Kafka 3.9, on one ZooKeeper. Both have 500
+//! requests in flight.
+//!
 //! `scripts/bench.sh zookeeper` uses 200,000 partitions in topics of 10 and of 1,000, and
 //! `scripts/bench.sh zookeeper 50000 1` that many, in topics of one.
 

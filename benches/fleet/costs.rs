@@ -1,5 +1,5 @@
 //! The cost of each request and each command in a large cluster, and in one of ten times the size. Both are measured
-//! healthy, and with a rack down. The requests name the same number of items in both, so most should cost the same.
+//! healthy, and with a rack down. A request names at most 100 items at either size, so most should cost the same.
 
 use std::{
     ops::Range,
